@@ -4,4 +4,4 @@ version: 1
 builder:
   configs:
     - platform: linux
-      documentation_targets: [GrepvineClient, GrepvineServer, GrepvineTesting]
+      documentation_targets: [Grepvine, GrepvineServer, GrepvineTesting]

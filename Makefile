@@ -169,8 +169,8 @@ demo: deps ## start three nodes, load and search documents, kill one node and ad
 		PYTHONPATH=Tests/System Examples/demo.py
 
 BENCHMARKS = grep $(basename $(notdir $(wildcard bench/*.py)))
-bench: CHOSEN = $(or $(ONLY),one-node library client)
-bench: ## run benchmarks; ONLY=list shows their names, and OLD=path adds a second binary
+bench: CHOSEN = $(or $(ONLY),routing)
+bench: ## compare direct and proxied calls on five nodes; ONLY=list names other benchmarks
 	$(if $(filter-out $(BENCHMARKS),$(CHOSEN)),$(error the benchmarks are $(sort $(BENCHMARKS))))
 	@$(MAKE) --no-print-directory release
 	$(if $(filter library soak,$(CHOSEN)),\

@@ -40,7 +40,7 @@ let uncheckedAccess: [SwiftSetting] =
     isTestBuild
     ? [] : [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
-/// A dependent of `GrepvineClient` compiles no target with unsafe flags, unless it asks for them.
+/// A dependent of `Grepvine` compiles no target with unsafe flags, unless it asks for them.
 let clientFlags =
     Context.environment["INLINE_GREPVINE_CLIENT"] == nil ? [] : inlining + uncheckedAccess
 let requestFlags = inlining + uncheckedAccess
@@ -82,14 +82,14 @@ let nodeModules = engine + ["GrepvineFrontends", "GrepvineHTTP"]
 
 let package = Package(
     name: "grepvine",
-    // Only `GrepvineClient` is meant for macOS. Its modules must not use `Array.span` (macOS 26).
+    // Only `Grepvine` is meant for macOS. Its modules must not use `Array.span` (macOS 26).
     platforms: [.macOS(.v15)],
     products: [
-        .library(name: "GrepvineClient", targets: ["GrepvineClient"]),
+        .library(name: "Grepvine", targets: ["Grepvine"]),
         .library(name: "GrepvineNode", targets: ["GrepvineServer"]),
         .library(name: "GrepvineScripting", targets: ["GrepvineScripting"]),
         .library(name: "GrepvineTesting", targets: ["GrepvineTesting"]),
-        .executable(name: "grepvine", targets: ["grepvine"]),
+        .executable(name: "grepvine", targets: ["GrepvineCLI"]),
     ],
     targets: [
         // Pure: values in, values out.
@@ -117,8 +117,9 @@ let package = Package(
             ["GrepvineDistCore", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
             with: clientFlags),
         // Whole.
-        library(
-            "Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: clientFlags),
+        .target(
+            name: "Grepvine", dependencies: ["GrepvineDistCore", "GrepvineTransport"],
+            path: "Sources/Client", swiftSettings: safe + clientFlags),
         library(
             "Scan",
             [
@@ -136,7 +137,7 @@ let package = Package(
             [
                 "GrepvineDistCore", "GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch",
                 "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments", "GrepvineReports",
-                "GrepvineClient", "GrepvineCompression", "CPOSIX", "CLinux", "CZlib",
+                "Grepvine", "GrepvineCompression", "CPOSIX", "CLinux", "CZlib",
             ]),
         library("Replication", below + ["GrepvineScan"], with: requestFlags + [plantedBugs]),
         library("Queries", replication, with: requestFlags),
@@ -146,29 +147,30 @@ let package = Package(
         library("HTTP", engine + ["GrepvineCompression"]),
         library("Scripting", replication + ["CLua"], with: uncheckedAccess),
         library(
-            "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"],
+            "Server", nodeModules + ["Grepvine", "CPOSIX", "CLinux", "COpenSSL"],
             with: uncheckedAccess),
-        library("Testing", nodeModules + ["GrepvineClient", "GrepvineServer"]),
+        library("Testing", nodeModules + ["Grepvine", "GrepvineServer"]),
         // The commit that `grepvine version` prints (docs/internals/build-and-tests.md).
         .target(
             name: "GrepvineCommit", path: "Sources/Commit",
             swiftSettings: common + [.unsafeFlags(["-disable-cmo"])], plugins: ["RecordCommit"]),
         .plugin(name: "RecordCommit", capability: .buildTool()),
         // Mains.
+        // On macOS, a module `grepvine` would have the same file names as `Grepvine`.
         .executableTarget(
-            name: "grepvine",
+            name: "GrepvineCLI",
             dependencies: nodeModules
                 + [
-                    "GrepvineCommit", "GrepvineClient", "GrepvineScripting", "GrepvineServer",
+                    "GrepvineCommit", "Grepvine", "GrepvineScripting", "GrepvineServer",
                     "GrepvineTools", "CLinux", "CCurl", "CWebConsole", "CZlib",
                 ],
             path: "Sources/grepvine", swiftSettings: common),
         .executableTarget(
-            name: "grepvine-bench-library", dependencies: ["GrepvineClient", "GrepvineTesting"],
+            name: "grepvine-bench-library", dependencies: ["Grepvine", "GrepvineTesting"],
             path: "bench/library", swiftSettings: common),
         // The example is a package of its own. This target keeps it compiling.
         .executableTarget(
-            name: "CatalogExample", dependencies: ["GrepvineClient", "GrepvineServer"],
+            name: "CatalogExample", dependencies: ["Grepvine", "GrepvineServer"],
             path: "Examples/Catalog/Sources/Catalog", swiftSettings: common),
         // C.
         .target(name: "CPOSIX", dependencies: ["COpenSSL"], path: "Sources/CPOSIX"),
@@ -221,11 +223,11 @@ let package = Package(
         tests("Engine", nodeModules + ["NodeTestSupport"]),
         tests("Frontends", nodeModules + ["NodeTestSupport"]),
         tests("Scripting", nodeModules + ["NodeTestSupport", "GrepvineScripting"]),
-        tests("Server", nodeModules + ["NodeTestSupport", "GrepvineServer", "GrepvineClient"]),
+        tests("Server", nodeModules + ["NodeTestSupport", "GrepvineServer", "Grepvine"]),
         tests(
             "Client",
             [
-                "GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
+                "Grepvine", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
                 "GrepvineTesting",
             ]),
         tests(
@@ -235,14 +237,14 @@ let package = Package(
         tests(
             "Cluster",
             [
-                "GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
+                "Grepvine", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
                 "GrepvineReports",
             ]),
         .testTarget(name: "TestSupport", swiftSettings: common),
         tests("Repository", []),
         tests(
             "CommandLine",
-            nodeModules + ["grepvine", "GrepvineTools", "GrepvineServer", "GrepvineClient"]),
+            nodeModules + ["GrepvineCLI", "GrepvineTools", "GrepvineServer", "Grepvine"]),
     ],
     swiftLanguageModes: [.v6]
 )

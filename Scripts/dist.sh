@@ -37,7 +37,7 @@ link() {
     # Exported symbols of a static OpenSSL would replace those of the one that libcurl loads.
     "${SWIFTC:-swiftc}" -emit-executable -o "$binary" "$@" "@$objects" \
         -static-stdlib -no-toolchain-stdlib-rpath -l_FoundationCollections -l_FoundationCShims \
-        -llua5.1 -llua5.1-cjson -Xlinker --defsym=main=grepvine_main -Xlinker --gc-sections \
+        -llua5.1 -llua5.1-cjson -Xlinker --defsym=main=GrepvineCLI_main -Xlinker --gc-sections \
         -Xlinker --no-export-dynamic -Xlinker -z -Xlinker now >"$scratch/link.log" 2>&1 \
         || { head -n 20 "$scratch/link.log" >&2; fail "could not link $objects"; }
     strip --remove-section=.comment "$binary"

@@ -30,9 +30,9 @@ for headers in Sources/C*/include; do
     c_modules+=(-Xcc "-I$headers")
 done
 
-# Documents the module of a folder in Sources, with the symbols that it re-exports from others.
+# Documents a module and its folder in Sources, with the symbols that it re-exports from others.
 document() {
-    local module=Grepvine$1 catalogue=Sources/$1/Documentation.docc reexported=${2:-}
+    local module=$1 catalogue=Sources/$2/Documentation.docc reexported=${3:-}
     echo "Documenting $module"
     mkdir "$work/$module"
     "$tools/swift-symbolgraph-extract" -module-name "$module" -target "$triple" \
@@ -44,9 +44,11 @@ document() {
         --warnings-as-errors --output-path "$work/$module.doccarchive"
 }
 
-document Client GrepvineDistCore,GrepvineTransport
-document Server GrepvineReplication,GrepvineGossip
-document Testing
+# The extractor omits GrepvineVersion, as it does every name that begins with the module's name and
+# "Version", so no page can link to that type.
+document Grepvine Client GrepvineDistCore,GrepvineTransport
+document GrepvineServer Server GrepvineReplication,GrepvineGossip
+document GrepvineTesting Testing
 
 "$tools/docc" merge "$work"/*.doccarchive --synthesized-landing-page-name Grepvine \
     --output-path "$work/site"
@@ -54,4 +56,4 @@ rm -rf "$output"
 mkdir -p "$(dirname "$output")"
 mv "$work/site" "$output"
 echo "To read it, run: python3 -m http.server --bind 127.0.0.1 --directory $output"
-echo "and open http://127.0.0.1:8000/documentation/grepvineclient"
+echo "and open http://127.0.0.1:8000/documentation/grepvine"

@@ -1,32 +1,24 @@
-// Redis commands, transactions, collections and Pub/Sub from Swift.
+// Redis commands, transactions and Pub/Sub from Swift.
 
-import GrepvineClient
+import Grepvine
 
 let configuration = GrepvineClientConfiguration(
     seeds: [GrepvineAddress(host: "127.0.0.1", port: 7946)])
 
-try await withClient(configuration) { client in
-    let stock = client.hash(at: "stock")
-    try await stock.set(["lamps": "12", "desks": "3"])
-    try await stock.increment("lamps", by: -1)
+try await withGrepvineClient(configuration) { client in
+    try await client.execute(["HSET", "stock", "lamps", 12, "desks", 3])
+    let lamps = try await client.execute(["HINCRBY", "stock", "lamps", -1]).integer
+    let desks = try await client.execute(["HGET", "stock", "desks"], isReadOnly: true).text
+    print(lamps ?? 0, desks ?? "none")
 
-    let visitors = client.set(at: "visitors")
-    try await visitors.insert(["ada", "grace"])
-
-    let scores = client.sortedSet(at: "scores")
-    try await scores.increment("ada", by: 2.5)
-    for (member, score) in try await scores.members(at: 0..<10, descending: true) {
-        print(member, score)
-    }
-
-    let length = try await client.execute(["RPUSH", "jobs", "resize:7"]).integer
-    print(length ?? 0)
+    let keys = ["stock", "jobs"]
+    try await client.execute(["DEL"] + keys)
 
     let replies = try await client.execute(transaction: [
         ["HSET", "job:8", "state", "waiting"],
         ["RPUSH", "jobs", "job:8"],
     ])
-    for case .failure(let failure) in replies { print(failure) }
+    for case .failure(let error) in replies { print(error) }
 
     let news = try await client.subscribe(to: ["news"])
     try await client.publish("the shop is open", to: "news")

@@ -1,6 +1,6 @@
 // Runs a node inside the application's own process.
 
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 
 var configuration = GrepvineServerConfiguration()
@@ -10,6 +10,6 @@ configuration.httpPort = nil
 
 try await withServer(configuration) { server in
     let client = try server.makeClient()
-    try await client.set("greeting", "hello from inside")
-    print(try await client.get("greeting")?.text ?? "nothing")
+    try await client.strings.set("greeting", "hello from inside")
+    print(try await client.strings.get("greeting") ?? "nothing")
 }

@@ -1,6 +1,6 @@
 // Holds a lease, and protects another system from a holder that has lost it.
 
-import GrepvineClient
+import Grepvine
 
 actor ReportStore {
     struct StaleToken: Error {}
@@ -21,6 +21,6 @@ func writeReport(_ client: GrepvineClient, to store: ReportStore) async throws {
 }
 
 let seed = GrepvineAddress(host: "127.0.0.1", port: 7946)
-try await withClient(GrepvineClientConfiguration(seeds: [seed])) { client in
+try await withGrepvineClient(GrepvineClientConfiguration(seeds: [seed])) { client in
     try await writeReport(client, to: ReportStore())
 }

@@ -4,78 +4,84 @@
 // Tests/ClientTests. This package does not depend on the frameworks, so its build only checks the
 // syntax of the adapters.
 
-import GrepvineClient
+import Foundation
+import Grepvine
 
 struct PersistStore: Sendable {
     let client: GrepvineClient
     var prefix = "persist:"
 
     /// Returns false if the key exists.
-    func create(_ key: String, _ value: some Encodable, expires: Duration?) async throws -> Bool {
+    func create<Value: Codable & Sendable>(_ key: String, _ value: Value, expires: Duration?)
+        async throws -> Bool
+    {
         let expiration: GrepvineExpiration = expires.map { .after($0) } ?? .never
-        let version = try await client.set(
-            prefix + key, json: value, if: .absent, expiration: expiration)
-        return version != nil
+        return try await values(Value.self).set(key, value, expiration: expiration, if: .absent)
+            != nil
     }
 
     /// Keeps the key's expiry if `expires` is nil.
-    func set(_ key: String, _ value: some Encodable, expires: Duration?) async throws {
+    func set<Value: Codable & Sendable>(_ key: String, _ value: Value, expires: Duration?)
+        async throws
+    {
         let expiration: GrepvineExpiration = expires.map { .after($0) } ?? .keep
-        try await client.set(
-            prefix + key, json: value, expiration: expiration, consistency: .quorum)
+        try await values(Value.self).set(key, value, expiration: expiration)
     }
 
-    func get<Value: Decodable>(_ key: String, as type: Value.Type) async throws
+    func get<Value: Codable & Sendable>(_ key: String, as type: Value.Type) async throws
         -> (object: Value, ttl: Duration?)?
     {
-        guard let entry = try await client.entry(prefix + key, as: type, consistency: .quorum)
-        else { return nil }
-        let remaining = entry.expiry.map { $0.milliseconds - GrepvineTime.now.milliseconds }
-        return (entry.value, remaining.map { .milliseconds(max(0, $0)) })
+        guard let entry = try await values(type).entry(key) else { return nil }
+        return (entry.value, entry.expiry.map { .seconds(max(0, $0.date.timeIntervalSinceNow)) })
     }
 
-    func remove(_ key: String) async throws {
-        try await client.delete(prefix + key, consistency: .quorum)
+    func remove(_ key: String) async throws { try await values(Data.self).delete(key) }
+
+    private func values<Value: Codable>(_ type: Value.Type) -> GrepvineKeyspace<Value> {
+        client.keyspace(prefix, of: type).with(consistency: .quorum)
     }
 }
 
 struct JSONCache: Sendable {
-    let client: GrepvineClient
-    var prefix = "cache:"
+    private let values: GrepvineKeyspace<[UInt8]>
 
-    func read(_ key: String) async throws -> [UInt8]? { try await client.get(prefix + key)?.value }
+    init(client: GrepvineClient) {
+        values = client.keyspace("cache:", of: [UInt8].self, contentType: .json)
+    }
+
+    func read(_ key: String) async throws -> [UInt8]? { try await values.get(key) }
 
     /// Deletes the key if `json` is nil.
     func write(_ key: String, json: [UInt8]?, seconds: Int?) async throws {
         if let json {
             let expiration: GrepvineExpiration = seconds.map { .after(.seconds($0)) } ?? .never
-            try await client.set(prefix + key, json, contentType: .json, expiration: expiration)
+            try await values.set(key, json, expiration: expiration)
         } else {
-            try await client.delete(prefix + key)
+            try await values.delete(key)
         }
     }
 }
 
 struct SessionStore: Sendable {
-    let sessions: GrepvineNamespace<[String: String]>
+    let sessions: GrepvineKeyspace<[String: String]>
     /// The time after its last use at which a session expires.
     var idleTimeout = Duration.seconds(12 * 3600)
 
     /// Returns the ID of the new session: 256 random bits as hexadecimal digits.
     func create(_ data: [String: String]) async throws -> String {
         let id = (0..<64).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
-        try await sessions.set(id, data, expiration: .after(idleTimeout), consistency: .quorum)
+        try await sessions.with(consistency: .quorum).set(id, data, expiration: .after(idleTimeout))
         return id
     }
 
     func read(_ id: String) async throws -> [String: String]? {
-        isValid(id) ? try await sessions.get(id, consistency: .quorum) : nil
+        isValid(id) ? try await sessions.with(consistency: .quorum).get(id) : nil
     }
 
     /// Does nothing if the session has ended, so that a slow request cannot undo a logout.
     func update(_ id: String, to data: [String: String]) async throws {
         guard isValid(id) else { return }
-        _ = try await sessions.set(id, data, if: .present, expiration: .after(idleTimeout))
+        _ = try await sessions.set(id, data, expiration: .after(idleTimeout), if: .present)
     }
 
     func delete(_ id: String) async throws {
@@ -126,7 +132,7 @@ struct SessionStore: Sendable {
         {
             do {
                 return try await store.get(key, as: type)
-            } catch let failure as GrepvineFailure where failure.code == .badValue {
+            } catch let error as GrepvineError where error.code == .badValue {
                 throw PersistError.invalidConversion
             }
         }
@@ -189,13 +195,17 @@ struct SessionStore: Sendable {
     struct ClientLifecycleHandler: LifecycleHandler {
         let client: GrepvineClient
 
-        func willBoot(_ application: Application) throws { try client.start() }
+        func willBoot(_ application: Application) throws {
+            Task { [client, logger = application.logger] in
+                do { try await client.run() } catch { logger.critical("\(error)") }
+            }
+        }
 
         func shutdownAsync(_ application: Application) async { await client.shutdown() }
     }
 
     func configure(_ app: Application, client: GrepvineClient) {
-        let store = SessionStore(sessions: client.namespace("session", of: [String: String].self))
+        let store = SessionStore(sessions: client.keyspace("session:", of: [String: String].self))
         app.lifecycle.use(ClientLifecycleHandler(client: client))
         app.caches.use {
             GrepvineCache(cache: JSONCache(client: client), eventLoop: $0.eventLoopGroup.any())

@@ -1,18 +1,14 @@
 // Handles failures, and retries a write safely whether or not it was applied.
 
-import GrepvineClient
+import Grepvine
 
-func store(_ name: String, as key: GrepvineKey, with client: GrepvineClient) async throws {
+func store(_ name: String, as id: String, in names: GrepvineKeyspace<String>) async throws {
     do {
-        try await client.set(key, name, consistency: .quorum, timeout: .seconds(1))
-    } catch let failure as GrepvineFailure where !failure.isDefinite && failure.version != nil {
-        // The write may have been applied. A retry with the same version is idempotent and never
-        // overwrites a newer write.
-        try await client.set(
-            key, name, consistency: .quorum, retrying: failure.version, timeout: .seconds(5))
-    } catch let failure as GrepvineFailure where failure.isRetryable {
-        // The failure may be transient. Without a version, the retry is a new write.
-        try await client.set(key, name, consistency: .quorum, timeout: .seconds(5))
+        try await names.with(timeout: .seconds(1)).set(id, name)
+    } catch let error as GrepvineError where error.isRetryable {
+        // With the version of the first attempt, the retry never overwrites a newer write.
+        // Without one, it is a new write.
+        try await names.set(id, name, retrying: error.version)
     }
 }
 
@@ -20,13 +16,13 @@ let configuration = GrepvineClientConfiguration(
     seeds: [GrepvineAddress(host: "127.0.0.1", port: 7946)], cluster: "vines")
 
 do {
-    try await withClient(configuration) { client in
-        try await store("hop", as: "plant", with: client)
+    try await withGrepvineClient(configuration) { client in
+        try await store("hop", as: "plant", in: client.strings)
     }
-} catch let failure as GrepvineFailure {
-    switch failure.code {
-    case .wrongCluster: print("the seeds belong to another cluster: \(failure.message)")
-    case .unavailable: print("too few nodes are up: \(failure.message)")
-    default: print(failure)
+} catch let error as GrepvineError {
+    switch error.code {
+    case .unreachable: print("no seed answers: \(error.message)")
+    case .unavailable: print("too few nodes are up: \(error.message)")
+    default: print(error)
     }
 }

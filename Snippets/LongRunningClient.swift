@@ -1,6 +1,6 @@
 // Runs one client for the lifetime of a service.
 
-import GrepvineClient
+import Grepvine
 
 struct Plant: Codable {
     var name: String
@@ -15,14 +15,14 @@ configuration.writeConsistency = .quorum
 configuration.timeout = .milliseconds(500)
 
 let client = GrepvineClient(configuration)
-// Calls work as soon as `start()` returns, even before the `run()` task is scheduled.
-try client.start()
+let plants = client.keyspace("plants/", of: Plant.self)
 
 try await withThrowingTaskGroup(of: Void.self) { group in
     group.addTask { try await client.run() }
     group.addTask {
-        try await client.set("plants/hop", json: Plant(name: "hop", height: 7))
-        let plant = try await client.get("plants/hop", as: Plant.self)
+        // A call waits for `run()`, so the tasks may start in any order.
+        try await plants.set("hop", Plant(name: "hop", height: 7))
+        let plant = try await plants.get("hop")
         print(plant?.height ?? 0)
     }
     // When the second task finishes or fails, cancel the first to stop the client.

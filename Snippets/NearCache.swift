@@ -1,6 +1,6 @@
 // A client answers repeated reads from its own memory.
 
-import GrepvineClient
+import Grepvine
 
 var configuration = GrepvineClientConfiguration(seeds: [
     GrepvineAddress(host: "127.0.0.1", port: 7946)
@@ -8,13 +8,14 @@ var configuration = GrepvineClientConfiguration(seeds: [
 configuration.nearCache = GrepvineNearCacheConfiguration(
     maxBytes: 32 << 20, maxStaleness: .seconds(1), keyPrefixes: ["flags:"])
 
-try await withClient(configuration) { client in
-    try await client.set("flags:checkout", "on")
+try await withGrepvineClient(configuration) { client in
+    let flags = client.keyspace("flags:", of: String.self)
+    try await flags.set("checkout", "on")
     for _ in 0..<1000 {
-        _ = try await client.get("flags:checkout")  // from memory after the first read
+        _ = try await flags.get("checkout")  // from memory after the first read
     }
-    let current = try await client.get("flags:checkout", consistency: .quorum)  // from the cluster
-    print(current?.text ?? "off")
+    let current = try await flags.with(consistency: .quorum).get("checkout")  // from the cluster
+    print(current ?? "off")
 
     if let statistics = client.nearCacheStatistics {
         print("\(statistics.hits) hits, \(statistics.misses) misses, \(statistics.bytes) bytes")

@@ -1,44 +1,34 @@
 // Bridges from the hooks to swift-log, swift-metrics and swift-distributed-tracing.
 //
 // This package does not depend on those libraries, so its build only checks the syntax of the
-// bridges. The article "Logs, metrics and traces" names the versions with which they were run.
+// bridges. The article "Logs, metrics and traces" names the versions that were checked.
 
-import GrepvineClient
+import Grepvine
 
 func printWarnings(_ configuration: inout GrepvineClientConfiguration) {
     configuration.name = "checkout"
-    configuration.hooks.logger = GrepvineClosureLogger(minimum: .warning) { print($0) }
-}
-
-struct SpanQueue: GrepvineSpanSink {
-    let batches: AsyncStream<GrepvineSpanBatch>.Continuation
-
-    func receive(_ batch: GrepvineSpanBatch) { batches.yield(batch) }
+    configuration.hooks.logger = GrepvineLogger(minimum: .warning) { print($0) }
 }
 
 #if canImport(Logging) && canImport(Metrics) && canImport(Tracing)
     import Logging
 
-    struct LogBridge: GrepvineLogger {
-        let logger: Logger
-
-        func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool {
+    func makeLogBridge(_ logger: Logger) -> GrepvineLogger {
+        GrepvineLogger { level in
             convert(level) >= logger.logLevel
-        }
-
-        func log(_ event: GrepvineLogEvent) {
+        } log: { event in
             var metadata: Logger.Metadata = ["grepvine.source": .string(event.source)]
             for field in event.fields { metadata[field.name] = .string(field.value) }
             logger.log(level: convert(event.level), "\(event.name)", metadata: metadata)
         }
+    }
 
-        private func convert(_ level: GrepvineLogEvent.Level) -> Logger.Level {
-            switch level {
-            case .debug: .debug
-            case .info: .info
-            case .warning: .warning
-            case .error: .error
-            }
+    func convert(_ level: GrepvineLogEvent.Level) -> Logger.Level {
+        switch level {
+        case .debug: .debug
+        case .info: .info
+        case .warning: .warning
+        default: .error
         }
     }
 
@@ -84,6 +74,7 @@ struct SpanQueue: GrepvineSpanSink {
                 switch value {
                 case .string(let text): span.attributes[name] = text
                 case .integer(let number): span.attributes[name] = number
+                @unknown default: break
                 }
             }
             if attributes["error.type"] != nil { span.setStatus(SpanStatus(code: .error)) }
@@ -98,7 +89,8 @@ struct SpanQueue: GrepvineSpanSink {
     }
 
     func connectBridges(_ configuration: inout GrepvineClientConfiguration, logger: Logger) {
-        configuration.hooks = GrepvineHooks(
-            logger: LogBridge(logger: logger), metrics: MetricsBridge(), tracer: TracingBridge())
+        configuration.hooks.logger = makeLogBridge(logger)
+        configuration.hooks.metrics = MetricsBridge()
+        configuration.hooks.tracer = TracingBridge()
     }
 #endif

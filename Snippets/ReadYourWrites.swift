@@ -1,21 +1,18 @@
 // A session provides read-your-writes consistency while reading at level ONE.
 
-import GrepvineClient
+import Grepvine
 
 let configuration = GrepvineClientConfiguration(seeds: [
     GrepvineAddress(host: "127.0.0.1", port: 7946)
 ])
 
-try await withClient(configuration) { client in
-    let session = client.session()
-    let receipt = try await session.set("cart", "3 apples", consistency: .quorum)
-    print(try await session.get("cart")?.text ?? "nothing")
-
-    if let version = try await client.set("cart", "4 apples", if: .present) {
-        session.record(version, of: "cart")
-    }
+try await withGrepvineClient(configuration) { client in
+    let session = GrepvineSession()
+    let carts = client.keyspace("cart:", of: String.self).with(session: session)
+    let receipt = try await carts.set("ada", "3 apples")
+    print(try await carts.get("ada") ?? "nothing")
 
     // Any client that knows the version gets the same guarantee with `atLeast`.
-    let cart = try await client.get("cart", consistency: .one, atLeast: receipt.version)
-    print(cart?.text ?? "nothing")
+    let replicas = client.strings.with(consistency: .one)
+    print(try await replicas.entry("cart:ada", atLeast: receipt.version)?.value ?? "nothing")
 }

@@ -3,10 +3,10 @@
 import GrepvineTesting
 
 try await withTestCluster(nodes: 3) { cluster in
-    try await cluster.client.set("greeting", "hello")
+    try await cluster.client.strings.set("greeting", "hello")
     try await cluster.kill(0)
-    let entry = try await cluster.client.get("greeting")
-    precondition(entry?.text == "hello")
+    let greeting = try await cluster.client.strings.get("greeting")
+    precondition(greeting == "hello")
     try await cluster.restart(0)
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Compares the p95 latency of the Swift client's direct and proxied calls with default settings.
+"""Compares the p95 latency of the Swift client's direct and proxied calls in a closed loop.
 
+The faster mode therefore carries more load; routing.py compares them at the same load.
 It measures on loopback, where a single node is a second baseline, and with 1 ms of delay each way
 on every link, including the client's. The nodes share one core and the client runs on another.
 Every round measures each case for a second, in alternating order. With --old, a previous binary

@@ -27,19 +27,21 @@ def measure(options, stack, _):
         print(f"== 5,000 reads/s {title}")
         time.sleep(1)
         print(require(*load(
-            "get", "--skip-load", "--clients", 8, "--rate", 5000, rounds=options.rounds)))
+            "get", "--skip-load", "--clients", 8, "--rate", 5000, "--seconds", 2,
+            rounds=options.rounds)))
 
     cluster = stack.enter_context(
         Cluster("--max-memory", "5g", "--read-consistency", "one", timeout=900))
     node, *_ = cluster.start(3)
     for copy in range(options.copies):
         comparison.load_tree(cluster, options.tree, "--prefix", f"copy{copy}:")
-    require(*load("get", "--seconds", 1))
+    require(*load("get", "--clients", 50, "--seconds", 1))
     comparison.await_indexes(cluster)
     print("{keys:,.0f} keys, {memory_live_bytes:,.0f} bytes per node\n".format_map(node.metrics()))
     greps("on an idle cluster")
     greps("at QUORUM on an idle cluster", "--consistency", "quorum")
-    writer = cluster.spawn("writer", *load("set", "--skip-load", "--rate", 2000, "--seconds", 600))
+    writer = cluster.spawn("writer", *load(
+        "set", "--skip-load", "--clients", 8, "--rate", 2000, "--seconds", 600))
     greps("during 2,000 QUORUM writes/s of 1 KiB values")
     writer.kill()
     reads("on an idle cluster")

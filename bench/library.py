@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the Swift library's near cache, embedded node and calls per second of CPU time.
+"""Measures the Swift library's near cache, embedded node, tags and calls per second of CPU time.
 
 Three nodes share one core and the client runs on another. The embedded nodes and their clients use
 all cores. With --old, a previous binary's client calls the same nodes in alternating rounds. The
@@ -20,6 +20,8 @@ SECONDS = 2
 # The factors by which the first figure of a row must be better than the second.
 HIT_GOAL, EMBEDDED_GOAL, RATE_GOAL = 300, 10, 2
 INVALIDATION_GOAL_MILLISECONDS = 10
+# The most that a tag may multiply the CPU time of a hit.
+TAG_GOAL = 1.5
 
 
 def measure(*arguments):
@@ -80,6 +82,14 @@ def embedded_node(table):
                     times[f"loopback-{test}"], goal)
 
 
+def tags(table):
+    times = measure("tags")
+    tagged, untagged = times["tagged-hit"], times["untagged-hit"]
+    table.row("CPU time of a hit with a tag; without", f"{tagged / 1e3:.1f} µs",
+              f"{untagged / 1e3:.1f} µs", f"{tagged / untagged:.2f}", f"<={TAG_GOAL}",
+              tagged <= TAG_GOAL * untagged)
+
+
 def rate(table, cluster, binaries, rounds):
     for test in "get", "set":
         samples = [[] for _ in binaries]
@@ -104,6 +114,7 @@ def main(options, stack, _):
     stack.close()
     if "embedded" in options.only:
         embedded_node(table)
+        tags(table)
     print(f"{sum(table.verdicts)} of {len(table.verdicts)} goals met")
 
 

@@ -39,7 +39,7 @@ def run_round(options, cluster, samples):
 
     first, second, third = cluster.start(3)
     bench, count = comparison.proxy_bench(first, "--keys", options.keys), options.keys // 10
-    comparison.result_of([*bench, "--test", "get", "--seconds", 1])
+    comparison.result_of([*bench, "--test", "get", "--clients", 50, "--seconds", 1])
     comparison.await_indexes(cluster)
     with measuring("no background work"):
         pass

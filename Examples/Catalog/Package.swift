@@ -8,7 +8,7 @@ let package = Package(
         .executableTarget(
             name: "Catalog",
             dependencies: [
-                .product(name: "GrepvineClient", package: "grepvine"),
+                .product(name: "Grepvine", package: "grepvine"),
                 .product(name: "GrepvineNode", package: "grepvine"),
             ])
     ]

@@ -143,7 +143,8 @@ long grepvine_teddy_find_record(
             uint8_t entries = __atomic_load_n(byte, __ATOMIC_RELAXED);
             if ((uint8_t)((entries >> (start >> 4 & 6) & 3) - 1) >= max_entry) break;
         }
-        long value = layout.header_size + key_length + (flags & layout.expiry_flag ? 8 : 0);
+        long value = layout.header_size + key_length + (flags & layout.expiry_flag ? 8 : 0)
+            + (flags & layout.stamp_flag ? 8 : 0);
         // Prefetching this far ahead hides the latency of memory.
         for (int line = 0; line < 4; line++) __builtin_prefetch(record + 4096 + 64 * line);
         for (long ahead = 256; ahead + 64 < length && ahead < 2048; ahead += 64) {

@@ -1,9 +1,9 @@
 public import GrepvineDistCore
 
 // The text that public values print as. It is meant for people and may change. It never contains
-// credentials or stored values, except for the lines of a grep hit.
+// credentials, and only replies, messages and the results of a grep show stored data.
 
-extension GrepvineFailure.Code: CustomStringConvertible {
+extension GrepvineError.Code: CustomStringConvertible {
     /// The raw value, such as `timed-out`.
     public var description: String { rawValue }
 }
@@ -33,69 +33,49 @@ extension GrepvineTime: CustomStringConvertible {
     }
 }
 
-extension GrepvineExpiration: CustomStringConvertible {
-    /// The case and its time, such as `after 60.0 seconds`.
-    public var description: String {
-        switch self {
-        case .never: "never"
-        case .keep: "keep"
-        case .at(let time): "at \(time)"
-        case .after(let time): "after \(time.clamped)"
-        }
-    }
-}
-
-extension GrepvineTimeToLive: CustomStringConvertible {
-    /// `absent`, `unlimited`, or the remaining time.
-    public var description: String {
-        switch self {
-        case .absent: "absent"
-        case .unlimited: "unlimited"
-        case .remaining(let time): "\(time.clamped)"
-        }
-    }
-}
-
-extension GrepvineCondition: CustomStringConvertible {
-    /// `absent`, `present`, or the version.
-    public var description: String {
-        switch self {
-        case .absent: "absent"
-        case .present: "present"
-        case .version(let version): "version \(version)"
-        }
-    }
-}
-
 extension GrepvineEntry: CustomStringConvertible {
-    /// The content type, size, version and expiry, without the value.
+    /// The content type, version and expiry, without the value.
     public var description: String {
-        "\(contentType), \(counted(value.count, "byte")), " + metadata(version, expiry)
+        "\(contentType), version \(version)" + (expiry.map { ", expires \($0)" } ?? "")
             + (mayBeStale ? ", may be stale" : "")
     }
 }
 
-extension GrepvineDecodedEntry: CustomStringConvertible {
-    /// The type, version and expiry, without the value.
-    public var description: String { "\(Value.self), " + metadata(version, expiry) }
-}
-
 extension GrepvineWriteReceipt: CustomStringConvertible {
-    /// The version and the number of acknowledgements.
+    /// The version and, unless the write was conditional, the number of acknowledgements.
     public var description: String {
-        "version \(version), acknowledged by \(acks) of \(counted(owners, "owner"))"
+        "version \(version)" + (owners > 0 ? ", acknowledged by \(acks) of \(owners)" : "")
             + (existed ? "" : ", the key did not exist")
     }
 }
 
-extension GrepvineLease: CustomStringConvertible {
-    /// The name and the fencing token.
-    public var description: String { "lease \(name), token \(token)" }
+extension GrepvineReply: CustomStringConvertible {
+    /// The reply like a Swift literal, such as `["lamps", 3, nil]`.
+    public var description: String {
+        switch self {
+        case .null: "nil"
+        case .integer(let number): "\(number)"
+        case .double(let number): "\(number)"
+        case .string(let bytes): quoted(bytes)
+        case .array(let replies): "\(replies)"
+        case .failure(let error): "\(error)"
+        }
+    }
 }
 
-extension GrepvineMember: CustomStringConvertible {
-    /// The name, address and state, such as `n1 at 10.0.0.1:7946, alive`.
-    public var description: String { "\(name) at \(address), \(liveness)" }
+extension GrepvineMessage: CustomStringConvertible {
+    /// The channel and the payload, such as `news: "hello"`.
+    public var description: String { "\(channel): \(quoted(payload))" }
+}
+
+extension GrepvineChange: CustomStringConvertible {
+    /// The kind, key and version, without the value.
+    public var description: String { "\(kind) \(key), version \(version)" }
+}
+
+extension GrepCount: CustomStringConvertible {
+    /// The group and its count, such as `"declined": 7`.
+    public var description: String { "\(quoted(value)): \(count)" }
 }
 
 extension GrepQuery: CustomStringConvertible {
@@ -134,21 +114,6 @@ extension GrepSummary: CustomStringConvertible {
     }
 }
 
-extension GrepEvent: CustomStringConvertible {
-    /// The description of the hit or the summary.
-    public var description: String {
-        switch self {
-        case .hit(let hit): hit.description
-        case .summary(let summary): summary.description
-        }
-    }
-}
-
-extension GrepStream: CustomStringConvertible {
-    /// The description of the query.
-    public var description: String { query.description }
-}
-
 extension GrepvineClientConfiguration: CustomStringConvertible {
     /// The client's name, its nodes, and how it authenticates, without any secret.
     public var description: String {
@@ -161,30 +126,24 @@ extension GrepvineClientConfiguration: CustomStringConvertible {
     }
 }
 
-extension GrepvineClient: CustomStringConvertible, CustomReflectable {
-    /// The description of the configuration.
-    public var description: String { configuration.description }
+extension GrepvineClient: CustomReflectable {
     /// A mirror of only the configuration. The connections belong to the client's thread, and their
     /// buffers may hold secrets.
     public var customMirror: Mirror { Mirror(self, children: ["configuration": configuration]) }
 }
 
-extension GrepvineSession: CustomStringConvertible, CustomReflectable {
-    /// The word `session` and the description of the client.
-    public var description: String { "session of \(client)" }
+extension GrepvineSession: CustomReflectable {
     /// A mirror without children, because other tasks may be changing the session.
     public var customMirror: Mirror { Mirror(self, children: []) }
 }
 
-extension GrepvineNamespace: CustomStringConvertible {
+extension GrepvineKeyspace: CustomStringConvertible {
     /// The type of the values and the prefix, such as `User in "users:"`.
-    public var description: String { "\(Value.self) in \(prefix.debugDescription)" }
+    public var description: String { "\(Value.self) in \(quoted(prefix))" }
 }
 
-private func counted(_ count: Int, _ noun: String) -> String {
-    "\(count) \(noun)\(count == 1 ? "" : "s")"
-}
-
-private func metadata(_ version: GrepvineVersion, _ expiry: GrepvineTime?) -> String {
-    "version \(version)" + (expiry.map { ", expires \($0)" } ?? "")
+/// Returns bytes as a string literal, or their number if they are not UTF-8.
+private func quoted(_ bytes: [UInt8]) -> String {
+    String(validating: bytes, as: UTF8.self)?.debugDescription
+        ?? "<\(bytes.count) \(bytes.count == 1 ? "byte" : "bytes")>"
 }

@@ -6,7 +6,7 @@ extension GrepvineClient {
     /// Fetches the current topology (members and partition owners) from the node at `address`, or
     /// from any node if it is nil.
     package func topology(of address: GrepvineAddress? = nil, timeout: Duration? = nil)
-        async throws(GrepvineFailure) -> Topology
+        async throws(GrepvineError) -> Topology
     {
         try await send(.topology, at: address, timeout: timeout) {
             if case .topology(let topology) = $0 { topology } else { nil }
@@ -18,7 +18,7 @@ extension GrepvineClient {
     package func change(
         topology change: TopologyChange, at address: GrepvineAddress? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> Topology {
+    ) async throws(GrepvineError) -> Topology {
         try await send(.topologyChange(change), at: address, timeout: timeout) {
             if case .topology(let topology) = $0 { topology } else { nil }
         }
@@ -29,21 +29,21 @@ extension GrepvineClient {
     package func topologyReport(
         after change: TopologyChange? = nil, of address: GrepvineAddress? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> TopologyReport {
+    ) async throws(GrepvineError) -> TopologyReport {
         try await send(.topologyReport(after: change), at: address, timeout: timeout) {
             if case .topologyReport(let report) = $0 { report } else { nil }
         }
     }
 
     /// Returns the reasons why the named members must not be stopped now; none if it is safe.
-    package func reasonsNotToStop(_ names: [String]) async throws(GrepvineFailure) -> [String] {
+    package func reasonsNotToStop(_ names: [String]) async throws(GrepvineError) -> [String] {
         try await send(.stopCheck(names)) {
             if case .stopCheck(let reasons) = $0 { reasons } else { nil }
         }
     }
 
     /// Lists or changes the cluster's users and tokens through any node.
-    package func access(_ request: AccessRequest) async throws(GrepvineFailure) -> AccessReport {
+    package func access(_ request: AccessRequest) async throws(GrepvineError) -> AccessReport {
         try await send(.access(request)) {
             if case .access(let report) = $0 { report } else { nil }
         }
@@ -55,12 +55,21 @@ extension GrepvineClient {
     /// - Parameters:
     ///   - address: The RPC address of the node to query, or nil for any node.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
-    /// - Returns: The members that the node knows, with their states, sorted by name.
+    /// - Returns: The members that the node knows, sorted by name. Their `liveness` in SWIM's
+    ///   failure detector is `alive`, `suspect`, `dead` or `left`.
     /// - Throws: `unreachable` if the node cannot be reached, or `timedOut`.
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
-    ) async throws -> [GrepvineMember] {
-        let request = TypedRequest<[GrepvineMember]>(.members) {
+    ) async throws -> [(name: String, address: GrepvineAddress, zone: String, liveness: String)] {
+        try await memberStatuses(of: address, timeout: timeout).map {
+            ($0.name, $0.address, $0.zone, $0.liveness.rawValue)
+        }
+    }
+
+    package func memberStatuses(of address: GrepvineAddress? = nil, timeout: Duration? = nil)
+        async throws -> [MemberStatus]
+    {
+        let request = TypedRequest<[MemberStatus]>(.members) {
             if case .members(let members) = $0 { members } else { nil }
         }
         return try await observe(.members) {
@@ -69,23 +78,23 @@ extension GrepvineClient {
     }
 
     /// Returns the placement of a key and how one of its owners would serve it.
-    package func explain(_ key: GrepvineKey) async throws(GrepvineFailure) -> KeyPlacement {
-        try validate(key)
+    package func explain(_ key: GrepvineKey) async throws(GrepvineError) -> KeyPlacement {
+        try key.validate()
         let request = TypedRequest<KeyPlacement>(.explain(key)) {
             if case .explanation(let placement) = $0 { placement } else { nil }
         }
-        return try await GrepvineFailure.catching {
+        return try await GrepvineError.catching {
             try await send(request, of: .owner(Partition(of: key)), timeout: nil)
         }
     }
 
     /// Returns the number and size of the keys with a prefix. The result says whether it is
     /// complete.
-    package func statistics(_ query: StatisticsQuery) async throws(GrepvineFailure)
+    package func statistics(_ query: StatisticsQuery) async throws(GrepvineError)
         -> PrefixStatistics
     {
         try GrepvineKey.checkPrefix(query.prefix)
-        return try await GrepvineFailure.catching {
+        return try await GrepvineError.catching {
             try await send(.statistics(query), of: PendingCall.Target(nil), timeout: nil)
         }
     }
@@ -97,33 +106,41 @@ extension GrepvineClient {
     ///   - limit: The maximum length of each list, which is clamped to 1 to 100.
     ///   - includesSizes: Whether to read all key names for the sizes. Pass false when polling.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
-    /// - Returns: The lists, which say whether they are complete.
-    /// - Throws: A `GrepvineFailure`, for example if the user may not search.
+    /// - Returns: Three lists in descending order, and whether all nodes, partitions and prefixes
+    ///   were counted. `hot` has estimates for about the last minute, with each key's share of the
+    ///   requests from 0 to 1. Sizes include the key, but neither compression nor replicas.
+    ///   `prefixes` has the totals by the next `:` or `/`.
+    /// - Throws: A `GrepvineError`, for example if the user may not search.
     public func top(
-        prefix: GrepvineKey = "", limit: Int = 10, includesSizes: Bool = true,
+        prefix: some GrepvineBytesConvertible = "", limit: Int = 10, includesSizes: Bool = true,
         timeout: Duration? = .seconds(30)
-    ) async throws -> GrepvineTop {
+    ) async throws -> (
+        hot: [(key: GrepvineKey, requestsPerSecond: Double, share: Double)],
+        largest: [(key: GrepvineKey, contentType: GrepvineContentType, bytes: Int)],
+        prefixes: [(prefix: GrepvineKey, keys: Int, bytes: Int)], isComplete: Bool
+    ) {
         let query = StatisticsQuery(
-            prefix: prefix.bytes, limit: max(1, limit), includesSizes: includesSizes)
+            prefix: prefix.grepvineBytes, limit: max(1, limit), includesSizes: includesSizes)
         try GrepvineKey.checkPrefix(query.prefix)
         let result: PrefixStatistics = try await observe(.top) {
             try await send(.statistics(query), of: PendingCall.Target(nil), timeout: timeout)
         }
-        return GrepvineTop(result, prefix: query.prefix)
+        let top = TopKeys(result, prefix: query.prefix)
+        return (top.hot, top.largest, top.prefixes, top.isComplete)
     }
 
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,
     /// or any node if it is nil.
     package func settings(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> [SettingReport] {
+    ) async throws(GrepvineError) -> [SettingReport] {
         try await send(.settings, at: address, timeout: timeout) {
             if case .settings(let settings) = $0 { settings } else { nil }
         }
     }
 
     /// Sends a request to any node, and returns the gossip encryption keys of every node.
-    package func keyring(_ request: KeyringRequest = .list) async throws(GrepvineFailure)
+    package func keyring(_ request: KeyringRequest = .list) async throws(GrepvineError)
         -> KeyringReport
     {
         try await send(.keyring(request)) {
@@ -136,7 +153,7 @@ extension GrepvineClient {
     package func repair(
         _ request: RepairRequest = RepairRequest(), of address: GrepvineAddress? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> RepairReport {
+    ) async throws(GrepvineError) -> RepairReport {
         try await send(.repair(request), at: address, timeout: timeout) {
             if case .repair(let report) = $0 { report } else { nil }
         }
@@ -145,7 +162,7 @@ extension GrepvineClient {
     /// Returns the health of the node at `address`, or of any node if it is nil.
     package func health(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> NodeHealth {
+    ) async throws(GrepvineError) -> NodeHealth {
         try await send(.health, at: address, timeout: timeout) {
             if case .health(let health) = $0 { health } else { nil }
         }
@@ -153,7 +170,7 @@ extension GrepvineClient {
 
     /// Sets or shows the faults injected into the peer traffic of the node that is the client's
     /// proxy. The node must run with `--enable-chaos`.
-    package func chaos(_ request: ChaosRequest) async throws(GrepvineFailure) -> ChaosReport {
+    package func chaos(_ request: ChaosRequest) async throws(GrepvineError) -> ChaosReport {
         try await send(.chaos(request)) { if case .chaos(let report) = $0 { report } else { nil } }
     }
 
@@ -168,7 +185,7 @@ extension GrepvineClient {
         keyring change: KeyringChange, adding newKey: GrepvineSecretKey? = nil,
         with currentKey: GrepvineSecretKey,
         cluster: String
-    ) async throws(GrepvineFailure) -> KeyringReport {
+    ) async throws(GrepvineError) -> KeyringReport {
         let envelope = KeyringEnvelope.encrypt(
             KeyringChangePayload(change, adding: newKey).encoded, .change, cluster: cluster,
             key: currentKey,
@@ -179,9 +196,9 @@ extension GrepvineClient {
 
 extension GrepvineKey {
     /// Throws `tooLarge` for a prefix that is longer than any key.
-    static func checkPrefix(_ prefix: [UInt8]) throws(GrepvineFailure) {
+    static func checkPrefix(_ prefix: [UInt8]) throws(GrepvineError) {
         guard prefix.count > maxLength else { return }
-        throw GrepvineFailure(
+        throw GrepvineError.notApplied(
             .tooLarge, "the prefix is \(prefix.count) bytes, the limit is \(maxLength)")
     }
 }

@@ -6,7 +6,7 @@ extension GrepvineClient {
     /// fails after the node has accepted it returns its counts with `IngestResult.failure`.
     package func ingest(
         _ batch: IngestBatch, at address: GrepvineAddress? = nil, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> IngestResult {
+    ) async throws(GrepvineError) -> IngestResult {
         try await send(.ingest(batch), at: address, timeout: timeout) {
             if case .ingested(let result) = $0 { result } else { nil }
         }

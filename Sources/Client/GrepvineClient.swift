@@ -8,18 +8,20 @@ import Synchronization
 /// node, shared by all calls, and is safe to use from concurrent tasks. It follows the cluster as
 /// nodes join and leave, even after all of its seeds have left.
 ///
-/// The client must be running before it is used. `withClient` runs one for the duration of a
-/// closure. A long-lived service calls `start()`, shares the client, and awaits `run()` in a task:
+/// Keys are read and written through a ``GrepvineKeyspace``, which ``keyspace(_:of:contentType:)``,
+/// ``strings`` and ``bytes`` return.
+///
+/// The client must be running while it is used. `withGrepvineClient` runs one for the duration of a
+/// closure. A long-lived service shares one client, and awaits `run()` in a task:
 ///
 ///     let seed = GrepvineAddress(host: "10.0.0.1", port: 7946)
 ///     let client = GrepvineClient(GrepvineClientConfiguration(seeds: [seed]))
-///     try client.start()
 ///     try await withThrowingTaskGroup { group in
 ///         group.addTask { try await client.run() }
 ///         …
 ///     }
 ///
-/// Every call has a timeout. A call throws a `GrepvineFailure`, or `CancellationError` as soon as
+/// Every call has a timeout. A call throws a `GrepvineError`, or `CancellationError` as soon as
 /// its task is cancelled; a cancelled write may have been applied. Reads are retried on other
 /// nodes; a write is retried only if it cannot take effect twice.
 public final class GrepvineClient: Sendable {
@@ -32,7 +34,7 @@ public final class GrepvineClient: Sendable {
 
     var flights: FlightTable { lifecycle.flights }
 
-    /// Creates a client that is not running yet. A call waits for `start()` or `run()`, and fails
+    /// Creates a client that is not running yet. A call waits for `run()`, and fails
     /// with `notRunning` if its timeout passes first.
     public init(_ configuration: GrepvineClientConfiguration) {
         self.configuration = configuration.clamped
@@ -49,15 +51,16 @@ public final class GrepvineClient: Sendable {
     /// - Throws: `badConfiguration` if a setting is invalid, `alreadyRunning` if the client was
     ///   already started, `notRunning` if it was shut down, or `unavailable` if its thread or event
     ///   loop cannot be created.
-    public func start() throws(GrepvineFailure) {
+    package func start() throws(GrepvineError) {
         try lifecycle.start(configuration, instruments, nearCache)
     }
 
-    /// Runs the client until the task is cancelled or `shutdown()` is called. Calls `start()` first
-    /// if necessary.
+    /// Runs the client until the task is cancelled or `shutdown()` is called. Connections are
+    /// opened on first use.
     ///
-    /// - Throws: `alreadyRunning` if `run()` was called before, `unavailable` if the event loop
-    ///   fails, or any failure of `start()`.
+    /// - Throws: `bad-configuration` if a setting is invalid, `already-running` if `run()` was
+    ///   called before, `notRunning` if the client was shut down, or `unavailable` if its thread or
+    ///   event loop fails.
     public func run() async throws {
         try beginRun()
         let lifecycle = lifecycle
@@ -77,12 +80,15 @@ public final class GrepvineClient: Sendable {
         _ = await lifecycle.wait()
     }
 
+    /// The counters and the size of the near cache, or nil if the configuration has none.
+    public var nearCacheStatistics: GrepvineNearCacheStatistics? { nearCache?.statistics }
+
     /// The topology that the client last received; nil before the first, and with a proxy.
     var knownTopology: Topology? { (try? lifecycle.dispatcher())?.sharedTopology.withLock { $0 } }
 
-    private func beginRun() throws(GrepvineFailure) {
+    private func beginRun() throws(GrepvineError) {
         guard lifecycle.beginRun() else {
-            throw GrepvineFailure(.alreadyRunning, "run() can be called only once")
+            throw GrepvineError.notApplied(.alreadyRunning, "run() can be called only once")
         }
         if !lifecycle.isStarted { try start() }
     }
@@ -90,17 +96,17 @@ public final class GrepvineClient: Sendable {
 
 /// Starts a client, passes it to `body`, and shuts it down when `body` returns or throws.
 ///
-///     let value = try await withClient(configuration) { client in
-///         try await client.get("greeting")?.value
+///     let value = try await withGrepvineClient(configuration) { client in
+///         try await client.strings.get("greeting")
 ///     }
 ///
 /// - Parameters:
 ///   - configuration: The seed nodes and other client settings.
 ///   - body: The work to do with the running client.
 /// - Returns: The result of `body`.
-/// - Throws: The error thrown by `body`, or any failure of `GrepvineClient.start()`.
+/// - Throws: The error thrown by `body`, or any error of `GrepvineClient.run()`.
 @discardableResult
-public func withClient<Value>(
+public func withGrepvineClient<Value>(
     _ configuration: GrepvineClientConfiguration, _ body: (GrepvineClient) async throws -> Value
 ) async throws -> Value {
     let client = GrepvineClient(configuration)
@@ -122,8 +128,8 @@ extension GrepvineClient {
     func send<Output: Sendable>(
         _ request: Request, at address: GrepvineAddress? = nil, timeout: Duration? = nil,
         _ extract: @escaping @Sendable (Response) -> Output?
-    ) async throws(GrepvineFailure) -> Output {
-        try await GrepvineFailure.catching {
+    ) async throws(GrepvineError) -> Output {
+        try await GrepvineError.catching {
             try await send(TypedRequest(request, extract), of: .init(address), timeout: timeout)
         }
     }
@@ -146,6 +152,15 @@ extension GrepvineClient {
     ) -> TypedCall<Output> {
         typedRequest.call(
             to: target, timeout: timeout ?? configuration.timeout, at: SystemClock.instant())
+    }
+
+    /// Creates a call to an owner of a key, or throws if the key is invalid.
+    @inline(__always)
+    func makeCall<Output>(
+        _ typedRequest: TypedRequest<Output>, for key: GrepvineKey, timeout: Duration?
+    ) throws(GrepvineError) -> TypedCall<Output> {
+        try key.validate()
+        return makeCall(typedRequest, to: .owner(Partition(of: key)), timeout: timeout)
     }
 
     /// Submits a call and returns its result.
@@ -203,7 +218,7 @@ extension GrepvineClient {
     func submit(
         _ request: Request, to target: PendingCall.Target, timeout: Duration,
         isInternal: Bool = false
-    ) throws(GrepvineFailure) -> PendingCall {
+    ) throws(GrepvineError) -> PendingCall {
         let call = PendingCall(
             request, to: target, timeout: timeout, at: SystemClock.instant(),
             isInternal: isInternal)
@@ -211,12 +226,12 @@ extension GrepvineClient {
         return call
     }
 
-    private func submit(_ call: PendingCall) throws(GrepvineFailure) {
+    private func submit(_ call: PendingCall) throws(GrepvineError) {
         let dispatcher = try lifecycle.dispatcher()
         if instruments != nil { call.operation = ObservedOperation.current }
         if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return }
         if dispatcher.isStopping { throw .clientShutDown }
-        throw GrepvineFailure(
+        throw GrepvineError.notApplied(
             .overloaded,
             "the client's submission queue is full (\(dispatcher.submissions.capacity)"
                 + " calls); nothing was sent")
@@ -229,7 +244,7 @@ extension GrepvineClient {
     }
 
     @inline(__always)
-    private func waitUntilComplete(_ call: PendingCall) async {
+    func waitUntilComplete(_ call: PendingCall) async {
         guard !call.isComplete else { return }
         await withTaskCancellationHandler {
             await call.waitUntilComplete()

@@ -10,11 +10,11 @@ public import GrepvineTransport
 /// The settings of a `GrepvineClient`: seed nodes, routing, consistency levels, timeouts and
 /// limits.
 ///
-/// `GrepvineClient.start()` fails with `badConfiguration` if a setting is out of range. Here and
+/// `GrepvineClient.run()` fails with `bad-configuration` if a setting is out of range. Here and
 /// in calls, a time limit counts as at most a hundred years.
 public struct GrepvineClientConfiguration: Sendable {
     /// The strategy for choosing the node that receives a request.
-    public enum Routing: Hashable, Sendable {
+    package enum Routing: Hashable, Sendable {
         /// Sends each request directly to the owners of its key.
         case direct
         /// Sends every request to one address: a load balancer, or a node that forwards it to the
@@ -26,7 +26,7 @@ public struct GrepvineClientConfiguration: Sendable {
     /// be a seed, and direct routing needs at least one. Host names are resolved again for each
     /// connection.
     public var seeds: [GrepvineAddress]
-    /// The expected cluster name. A node of another cluster is rejected with `wrongCluster`. The
+    /// The expected cluster name. A node of another cluster is rejected with `wrong-cluster`. The
     /// default, nil, accepts any name.
     public var cluster: String?
     /// The name that identifies this client in node logs. Defaults to `client`.
@@ -39,7 +39,7 @@ public struct GrepvineClientConfiguration: Sendable {
     /// `permissionDenied` if the credentials do not allow the call.
     public var credentials: GrepvineCredentials?
     /// How requests are routed to nodes. Defaults to `.direct`.
-    public var routing = Routing.direct
+    package var routing = Routing.direct
     /// The zone in which the client runs, as in the nodes' `--zone`. With direct routing, requests
     /// prefer the owners in this zone, and `localQuorum` counts them. The default, nil, prefers no
     /// zone, and `localQuorum` then counts in the zone of the node that receives the request.
@@ -68,19 +68,12 @@ public struct GrepvineClientConfiguration: Sendable {
     /// Whether `getOrCompute` runs its closure and returns the result when the cluster is
     /// unreachable, has no quorum or is full. If false, the call throws. Defaults to true.
     public var computesDuringOutage = true
-    /// The beginning of the keys in which tags keep their state. All clients that share tags must
-    /// agree on it, and be allowed to read and write these keys. Defaults to `grepvine:tag:`.
-    public var tagKeyPrefix = "grepvine:tag:"
     /// The time limit for one connection attempt, including the handshake. Must be positive;
     /// defaults to 2 seconds.
     public var connectTimeout = Duration.seconds(2)
-    /// The delay before reconnecting after the first failure. The delay doubles with each further
-    /// failure up to `maxBackoff`, and jitter shortens it by up to half. Must be positive; defaults
-    /// to 50 milliseconds.
-    public var minBackoff = Duration.milliseconds(50)
-    /// The maximum delay between connection attempts. Must be at least `minBackoff`; defaults to 1
-    /// second.
-    public var maxBackoff = Duration.seconds(1)
+    /// The delays between attempts to connect to a node. The delay doubles with each failure, and
+    /// jitter shortens it by up to half. Must be positive; defaults to 50 milliseconds to 1 second.
+    public var reconnectDelay = Duration.milliseconds(50) ... .seconds(1)
     /// The maximum number of calls in flight per node, and of calls waiting for the topology.
     /// Further calls fail with `overloaded`, except that calls for several keys wait. Must be at
     /// least 1, and counts as at most 2³⁰; defaults to 1,024.
@@ -103,10 +96,10 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The node that the client reaches without a socket, if any.
     package var inProcessNode: (any InProcessNode)?
 
-    /// Creates the encoder for `Codable` values, once per value. Replace it to change
-    /// the date or key encoding strategy. Defaults to `defaultJSONEncoder`.
+    /// Creates the encoder for `Codable` values, once per value. The default sorts object keys, does
+    /// not escape slashes, and writes dates in ISO 8601 without loss.
     public var jsonEncoder = Self.defaultJSONEncoder
-    /// Creates the decoder for `Codable` values, once per value. Defaults to `defaultJSONDecoder`.
+    /// Creates the decoder for `Codable` values, once per value. The default reads ISO 8601 dates.
     public var jsonDecoder = Self.defaultJSONDecoder
 
     /// Creates a configuration that discovers the cluster through `seeds` and sends requests
@@ -131,9 +124,9 @@ extension GrepvineClientConfiguration {
         var copy = self
         let durations: [WritableKeyPath<Self, Duration>] = [
             \.timeout, \.grepTimeout, \.computeTimeout, \.computeLeaseTTL, \.connectTimeout,
-            \.minBackoff, \.maxBackoff,
         ]
         for path in durations { copy[keyPath: path] = self[keyPath: path].clamped }
+        copy.reconnectDelay = reconnectDelay.lowerBound.clamped...reconnectDelay.upperBound.clamped
         copy.maxInFlight = min(maxInFlight, 1 << 30)
         return copy
     }
@@ -157,9 +150,8 @@ extension GrepvineClientConfiguration {
         if connectTimeout <= .zero {
             return "connectTimeout is \(connectTimeout), it must be positive"
         }
-        if minBackoff <= .zero || maxBackoff < minBackoff {
-            return "minBackoff is \(minBackoff), it must be positive and at most"
-                + " maxBackoff (\(maxBackoff))"
+        if reconnectDelay.lowerBound <= .zero {
+            return "reconnectDelay begins at \(reconnectDelay.lowerBound), it must be positive"
         }
         if nearCache != nil, maxFrame < 2 << 20 {
             return "maxFrame is \(maxFrame), the minimum with a near cache is \(2 << 20)"

@@ -51,6 +51,9 @@ struct SessionVersions {
         }
     }
 
+    /// Notes a write of keys that the session cannot name. All keys then count as untracked.
+    mutating func forgetAll() { (versions, keys, oldest, hasUntrackedKeys) = ([:], [], 0, true) }
+
     private mutating func add(_ key: GrepvineKey, _ version: GrepvineVersion) {
         versions[key] = version
         guard keys.count == capacity else { return keys.append(key) }

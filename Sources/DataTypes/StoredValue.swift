@@ -12,8 +12,10 @@ package struct StoredValue: Sendable {
         case stream(StreamValue)
     }
 
+    package var expiry: GrepvineTime? { didSet { if expiry != oldValue { stamp = 0 } } }
     package private(set) var contentType: GrepvineContentType
-    package var expiry: GrepvineTime?
+    /// The `Record.stamp` of a computed string. Every change of the value removes it.
+    package var stamp: UInt64 = 0
     /// The encoded value, or nil if `parsed` was modified after encoding.
     private var text: [UInt8]?
     /// Only a command that is running may leave both this and `text` nil.
@@ -48,7 +50,7 @@ package struct StoredValue: Sendable {
 
     package var bytes: [UInt8] {
         get { text ?? encoded }
-        set { (text, parsed) = (newValue, nil) }
+        set { (text, parsed, stamp) = (newValue, nil, 0) }
     }
 
     private var encoded: [UInt8] {
@@ -63,7 +65,7 @@ package struct StoredValue: Sendable {
 
     /// Makes a JSON document plain bytes, for an edit after which it may not be JSON.
     mutating func dropJSONType() {
-        if contentType == .json { contentType = .bytes }
+        if contentType == .json { (contentType, stamp) = (.bytes, 0) }
     }
 
     /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.
@@ -115,7 +117,9 @@ extension StoredValue? {
 extension StoredValue: Equatable {
     /// Two chunked collections with the same elements can be unequal.
     package static func == (left: Self, right: Self) -> Bool {
-        guard left.contentType == right.contentType, left.expiry == right.expiry else {
+        guard left.contentType == right.contentType, left.expiry == right.expiry,
+            left.stamp == right.stamp
+        else {
             return false
         }
         // The text of a root record lacks the contents of unstored chunks.

@@ -49,7 +49,8 @@ struct HTTPBodyReader {
             return
         }
         throw HTTPProblem(
-            GrepvineFailure(.tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
+            GrepvineError.notApplied(
+                .tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
     }
 
     /// Returns the next part of the body. The caller must call `advance` before the next call.
@@ -75,7 +76,8 @@ struct HTTPBodyReader {
         guard decodedSize <= limit, !exceeds(limit, encodedSize: encodedSize) else {
             let body = compression == nil ? "body" : "decompressed body"
             throw HTTPProblem(
-                GrepvineFailure(.tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
+                GrepvineError.notApplied(
+                    .tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
         }
         return .bytes(bytes)
     }

@@ -114,7 +114,7 @@ struct HTTPCall {
     }
 
     /// Has a worker thread decode a value. The handler gets `Entry.decodingResponse` or a failure.
-    mutating func decode(_ entry: GrepvineEntry, _ node: Node) {
+    mutating func decode(_ entry: StoredEntry, _ node: Node) {
         let time = node.now.wall
         runOnWorker(holding: entry.value.count, node) { entry.decodingResponse(at: time) }
     }
@@ -126,7 +126,7 @@ struct HTTPCall {
         let task = WorkerTask(work)
         let effect = NodeEffect.decode(
             { [weak task] in
-                task?.run() ?? .failure(GrepvineFailure(.cancelled, "the call has ended"))
+                task?.run() ?? .failure(GrepvineError.notApplied(.cancelled, "the call has ended"))
             },
             nextRequestID())
         (workerTask, isDecoding) = (task, true)

@@ -21,7 +21,7 @@ struct HTTPProblem: Error, Equatable {
         self.headers = headers
     }
 
-    init(_ failure: GrepvineFailure) {
+    init(_ failure: GrepvineError) {
         let status = Self.status(of: failure.code)
         let headers: [HTTPHeader] =
             switch status {
@@ -36,13 +36,13 @@ struct HTTPProblem: Error, Equatable {
     }
 
     static func badRequest(_ detail: String) -> HTTPProblem {
-        HTTPProblem(400, GrepvineFailure.Code.badRequest.rawValue, detail)
+        HTTPProblem(400, GrepvineError.Code.badRequest.rawValue, detail)
     }
 
     static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
 
     /// Creates the problem for a failure, or for a response of a type that was not asked for.
-    init(unexpected response: Response) { self.init(GrepvineFailure(unexpected: response)) }
+    init(unexpected response: Response) { self.init(GrepvineError(unexpected: response)) }
 
     /// The outcome of a request whose connection closed. It is only counted and logged.
     static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")
@@ -55,7 +55,7 @@ struct HTTPProblem: Error, Equatable {
 
     private static let retryAfter = HTTPHeader("retry-after", "1")
 
-    private static func status(of code: GrepvineFailure.Code) -> Int {
+    private static func status(of code: GrepvineError.Code) -> Int {
         switch code {
         case .badRequest, .badPattern, .badCursor: 400
         case .unauthorized, .unauthenticated: 401

@@ -104,12 +104,12 @@ package struct HTTPSession {
         isDraining = true
         exchange?.isLast = true
         let text = "this node is shutting down; resume from the last cursor at another node"
-        interruptFeed(GrepvineFailure(.unavailable, text), node, &output)
+        interruptFeed(GrepvineError.notApplied(.unavailable, text), node, &output)
     }
 
     /// Ends the request in progress, and then the connection, if it is a stream of changes.
     private mutating func interruptFeed(
-        _ failure: GrepvineFailure, _ node: Node, _ output: inout IOBuffer
+        _ failure: GrepvineError, _ node: Node, _ output: inout IOBuffer
     ) {
         guard let exchange, exchange.isFeed else { return }
         (exchange.isLast, hasInterruptedFeed) = (true, true)
@@ -234,7 +234,7 @@ extension HTTPSession {
                 }
             } else if !node.allowsAnonymousClients {
                 let text = "the Authorization header holds neither a token nor a user and password"
-                throw HTTPProblem(GrepvineFailure(.unauthenticated, text))
+                throw HTTPProblem(GrepvineError.notApplied(.unauthenticated, text))
             }
         }
         guard caller.isAuthenticated else {
@@ -261,8 +261,9 @@ extension HTTPSession {
             if !isValid {
                 let failure =
                     isKnown
-                    ? GrepvineFailure(.permissionDenied, "the caller's permissions have changed")
-                    : GrepvineFailure(
+                    ? GrepvineError.notApplied(
+                        .permissionDenied, "the caller's permissions have changed")
+                    : GrepvineError.notApplied(
                         .unauthenticated, "the credentials have expired or were revoked")
                 interruptFeed(failure, node, &output)
             }

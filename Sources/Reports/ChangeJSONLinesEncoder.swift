@@ -107,7 +107,7 @@ package struct ChangeJSONLinesEncoder {
         let record = Self.record("change") { json in
             json.member("key", orBase64: "key_bytes", change.key.bytes)
             json.member("version", "\(change.version)")
-            json.member("kind", change.kind.rawValue)
+            json.member("kind", "\(change.kind)")
             json.member("content_type", change.contentType?.recordName)
             json.member("expiry", change.expiry?.milliseconds)
         }

@@ -5,7 +5,7 @@ import GrepvineJSON
 package struct ClusterHealth: Sendable {
     /// One member's gossip state and the health reports that it returned.
     package struct MemberHealth: Sendable {
-        package var member: GrepvineMember
+        package var member: MemberStatus
         /// The member's report on its own health; nil if it was not queried or did not reply.
         package var health: NodeHealth?
         package var repair: RepairReport?
@@ -13,7 +13,7 @@ package struct ClusterHealth: Sendable {
         /// The error message if the query failed.
         package var failure: String?
 
-        package init(member: GrepvineMember) { self.member = member }
+        package init(member: MemberStatus) { self.member = member }
 
         /// Whether to query the member. One that is dead or has left would only cause a timeout.
         package var isWorthAsking: Bool { [.alive, .suspect].contains(member.liveness) }

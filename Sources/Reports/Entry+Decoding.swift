@@ -3,7 +3,7 @@ package import GrepvineDistCore
 import GrepvineJSON
 import GrepvineSearch
 
-extension GrepvineEntry {
+extension StoredEntry {
     /// Replaces the value by its decoded text, with grep's line numbers, and returns the encodings.
     /// A line that grep skips, such as the metadata of a stream, is left empty. A text of more than
     /// `limit` bytes is cut, and is `oversized`. A hash becomes a JSON object.

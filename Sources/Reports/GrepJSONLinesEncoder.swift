@@ -212,7 +212,7 @@ package struct GrepJSONLinesEncoder {
     }
 
     /// The last record of a response that failed midway. It replaces the summary.
-    package static func failure(_ failure: GrepvineFailure) -> [UInt8] {
+    package static func failure(_ failure: GrepvineError) -> [UInt8] {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("type", "error")

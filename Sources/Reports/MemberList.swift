@@ -4,10 +4,10 @@ package import GrepvineDistCore
 /// waiting to join, and does not affect the cluster's health.
 package struct MemberList: Sendable {
     package let topology: Topology
-    package let members: [GrepvineMember]
-    package let nonMembers: [GrepvineMember]
+    package let members: [MemberStatus]
+    package let nonMembers: [MemberStatus]
 
-    package init(_ topology: Topology, _ statuses: [GrepvineMember]) {
+    package init(_ topology: Topology, _ statuses: [MemberStatus]) {
         self.topology = topology
         let ids = Set(topology.members.map(\.id))
         members = statuses.filter { ids.contains($0.id) }

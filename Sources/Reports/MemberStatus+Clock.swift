@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-extension GrepvineMember {
+extension MemberStatus {
     /// `ok` if the member's clock offset is within the tolerated skew (rule V3), otherwise the
     /// signed offset, such as `+3600.0s`.
     package var clockText: String? {

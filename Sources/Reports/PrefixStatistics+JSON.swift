@@ -28,7 +28,7 @@ extension PrefixStatistics {
     }
 }
 
-extension GrepvineTop {
+extension TopKeys {
     /// The output of `grepvine top --json` and `/v1/top`.
     package var json: String {
         JSONWriter.line { json in

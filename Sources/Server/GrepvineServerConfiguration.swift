@@ -6,7 +6,7 @@ public import GrepvineTransport
 /// connection limits.
 ///
 /// The defaults and the valid values are those of `grepvine serve`. Creating a `GrepvineServer`
-/// fails with `badConfiguration` if a setting is invalid.
+/// fails with `bad-configuration` if a setting is invalid.
 public struct GrepvineServerConfiguration: Sendable {
     /// The node's settings, such as its name, cluster, seeds and memory limit.
     public var node = NodeConfiguration()
@@ -78,4 +78,14 @@ public struct GrepvineServerConfiguration: Sendable {
 
     /// Creates a configuration with the default settings.
     public init() {}
+}
+
+extension GrepvineTLSConfiguration {
+    /// A node's files in a directory that `grepvine certs create` wrote: `ca.pem`, `node.pem` and
+    /// `node-key.pem`.
+    public static func node(directory: String) -> Self {
+        Self(
+            caFile: directory + "/ca.pem", certificateFile: directory + "/node.pem",
+            keyFile: directory + "/node-key.pem")
+    }
 }

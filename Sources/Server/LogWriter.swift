@@ -25,7 +25,7 @@ package struct LogWriter: Sendable {
     private let node: String
     private var dropped: Int64 = 0
     /// If set, receives the events instead of the descriptor.
-    private var logger: (any GrepvineLogger)?
+    private var logger: GrepvineLogger?
 
     /// Creates a writer for `descriptor`. A nil `format` selects text on a terminal and JSON
     /// otherwise.
@@ -40,7 +40,7 @@ package struct LogWriter: Sendable {
     }
 
     /// Creates a writer that passes events to `logger`, on the thread that logs them.
-    package init(node: String, logger: any GrepvineLogger) {
+    package init(node: String, logger: GrepvineLogger) {
         self.init(node: node, format: .text, minimum: .debug)
         self.logger = logger
     }

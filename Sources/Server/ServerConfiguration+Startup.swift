@@ -18,10 +18,10 @@ extension GrepvineServerConfiguration {
         _ = try gossipKeyring()
     }
 
-    func checkNames() throws(GrepvineFailure) {
+    func checkNames() throws(GrepvineError) {
         for name in [node.name, node.cluster]
         where name.utf8.count > GossipLimit.maxMemberNameLength {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .badRequest,
                 "the name \(name) is \(name.utf8.count) bytes, the limit is"
                     + " \(GossipLimit.maxMemberNameLength)")

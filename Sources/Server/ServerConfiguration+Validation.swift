@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 package import GrepvineDistCore
 import GrepvineReplication
 package import GrepvineTransport
@@ -57,7 +57,7 @@ extension GrepvineServerConfiguration {
     }
 
     /// Checks the constraints that involve more than one setting.
-    package func validateCombinations() throws(GrepvineFailure) {
+    package func validateCombinations() throws(GrepvineError) {
         let ports = [
             (term("--port", "port"), port), (term("--resp-port", "respPort"), respPort ?? 0),
             (term("--http-port", "httpPort"), httpPort ?? 0),
@@ -90,7 +90,7 @@ extension GrepvineServerConfiguration {
     }
 
     /// Checks single settings. The command line has done so while parsing them.
-    private func validateValues() throws(GrepvineFailure) {
+    private func validateValues() throws(GrepvineError) {
         let hosts =
             [("listenHost", listenHost), ("advertisedHost", advertisedHost)]
             + [("node.clientHost", node.clientHost)] + node.seeds.map { ("a seed's host", $0.host) }
@@ -129,7 +129,7 @@ extension GrepvineServerConfiguration {
         try check("clientTimeout", clientTimeout, Self.clientTimeoutRange)
     }
 
-    private func validateRepair() throws(GrepvineFailure) {
+    private func validateRepair() throws(GrepvineError) {
         try check("node.hints.memory", node.hints.memory, Self.hintMemoryRange)
         try check("node.hints.memoryPerNode", node.hints.memoryPerNode, Self.hintMemoryRange)
         try check("node.hints.maxAge", node.hints.maxAge, Self.hintAgeRange)
@@ -140,7 +140,7 @@ extension GrepvineServerConfiguration {
     }
 
     /// Checks the settings that only have to be positive.
-    private func validateTuning() throws(GrepvineFailure) {
+    private func validateTuning() throws(GrepvineError) {
         let (limits, timeouts) = (node.limits, node.timeouts)
         let amounts: KeyValuePairs<String, Int?> = [
             "limits.maxPendingOperations": limits.maxPendingOperations,
@@ -169,7 +169,7 @@ extension GrepvineServerConfiguration {
     }
 
     private func check<Value>(_ name: String, _ value: Value?, _ range: ClosedRange<Value>)
-        throws(GrepvineFailure)
+        throws(GrepvineError)
     {
         guard let value, !range.contains(value) else { return }
         let text = (value as? Duration)?.clamped.description ?? "\(value)"
@@ -177,8 +177,8 @@ extension GrepvineServerConfiguration {
             "\(name) is \(text), it must be between \(range.lowerBound) and \(range.upperBound)")
     }
 
-    private func invalid(_ reason: String) -> GrepvineFailure {
-        GrepvineFailure(.badConfiguration, reason)
+    private func invalid(_ reason: String) -> GrepvineError {
+        GrepvineError.notApplied(.badConfiguration, reason)
     }
 
     private mutating func readTLSDirectory() throws {
@@ -210,7 +210,7 @@ extension GrepvineServerConfiguration {
 
 extension GrepvineSecretKey {
     /// Parses a file with one key per line. Blank lines and lines that begin with `#` are ignored.
-    package static func keys(inFile bytes: [UInt8], named path: String) throws(GrepvineFailure)
+    package static func keys(inFile bytes: [UInt8], named path: String) throws(GrepvineError)
         -> [GrepvineSecretKey]
     {
         var keys: [GrepvineSecretKey] = []
@@ -219,7 +219,7 @@ extension GrepvineSecretKey {
             let words = String(decoding: line, as: UTF8.self).split(whereSeparator: \.isWhitespace)
             guard let word = words.first, !word.hasPrefix("#") else { continue }
             guard words.count == 1, let key = GrepvineSecretKey(text: word) else {
-                throw GrepvineFailure(
+                throw GrepvineError.notApplied(
                     .badConfiguration,
                     "\(path): line \(index + 1): invalid key; expected 32 bytes in base64"
                         + " or hexadecimal")

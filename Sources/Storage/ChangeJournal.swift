@@ -111,7 +111,7 @@ package final class ChangeJournal {
     /// Whether a change of a record belongs in the journal.
     @inline(__always)
     func records(_ key: UnsafeRawBufferPointer, _ contentType: GrepvineContentType) -> Bool {
-        !contentType.isHidden && !InternalKey.contains(key)
+        !contentType.isHidden && !InternalKey.contains(key) && !TagKey.contains(key)
     }
 
     @inline(__always)

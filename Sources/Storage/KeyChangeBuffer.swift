@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// One change to a key that clients can see, as one replica has stored it.
+/// One change to a key that clients can see or to a watched tag, as one replica has stored it.
 package struct KeyChange {
     package enum Kind: Equatable, Sendable {
         /// The key was written with a value of this type.
@@ -135,21 +135,18 @@ package struct KeyChangeBuffer {
             source.kind == .value ? .written(source.contentType) : .absentKeyDeleted
         if let stored, !stored.isTombstone {
             if stored.isExpired(at: source.version.clock.wall) {
-                if !stored.contentType.isHidden {
-                    append(.expired, stored.key, hash, stored.version, isCopy: isCopy)
-                }
-            } else if source.kind == .tombstone, !stored.contentType.isHidden {
+                append(.expired, stored.key, hash, stored.version, isCopy: isCopy)
+            } else if source.kind == .tombstone {
                 kind = .deleted
             }
         }
-        guard !source.contentType.isHidden else { return }
         append(kind, source.key, hash, source.version, isCopy: isCopy)
     }
 
     /// Records that a stored value has expired or is being removed.
     @inline(never)
     mutating func record(_ kind: KeyChange.Kind, of stored: RecordView, _ hash: KeyHash) {
-        guard !stored.isTombstone, !stored.contentType.isHidden else { return }
+        guard !stored.isTombstone else { return }
         // An expired value can be purged or evicted before the scan has made it a tombstone.
         if let journal, kind == .expired || stored.isExpired(at: journal.now),
             journal.records(stored.key, stored.contentType)
@@ -172,7 +169,9 @@ package struct KeyChangeBuffer {
             case .written: .writes
             case .removed, .absentKeyDeleted: .all
             }
-        guard filter >= needed || watched[hash] != nil, !InternalKey.contains(key) else { return }
+        guard filter >= needed && !TagKey.contains(key) || watched[hash] != nil,
+            !InternalKey.contains(key)
+        else { return }
         hasBatch = true
         guard batch.changes.count < Self.maxChanges, batch.keyBytes < Self.maxKeyBytes else {
             batch.droppedCount += 1

@@ -4,7 +4,7 @@ import GrepvineDistCore
 struct PartitionCounters {
     var digest = PartitionDigest.empty
     var values = 0
-    /// The number of values that are chunks of large collections, commit or system records.
+    /// The number of values that are chunks of collections, commit or system records, or tags.
     var internalValues = 0
     /// The number of internal values with an expiry.
     var expiringInternalValues = 0

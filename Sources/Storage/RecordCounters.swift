@@ -12,6 +12,8 @@ struct RecordCounters: ~Copyable {
     /// The key counts of databases other than 0, by database number and then by partition. They
     /// are empty for a database that has never had a key.
     private var databases = [[DatabaseSize]](repeating: [], count: DatabaseKeyPrefix.count)
+    /// The number of tags, which are among the expiring internal values.
+    private(set) var tags = 0
     var candidates = EvictionCandidates()
 
     init() {
@@ -131,7 +133,7 @@ struct RecordCounters: ~Copyable {
 
     mutating func removeAll() {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
-        totals = PartitionCounters()
+        (totals, tags) = (PartitionCounters(), 0)
         databases = databases.map { _ in [] }
         candidates = EvictionCandidates()
     }
@@ -149,6 +151,7 @@ struct RecordCounters: ~Copyable {
             guard expires else { return }
             partitions[number].expiringInternalValues += difference
             totals.expiringInternalValues += difference
+            if contentType == .tag { tags += difference }
         } else if key.first == Self.databasePrefix {
             countInDatabase(key, number, expires: expires, by: difference)
         }

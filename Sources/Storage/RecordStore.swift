@@ -102,7 +102,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// The number of keys in all databases whose newest record is a value, excluding internal keys.
     package var liveKeys: Int { counters.totals.liveKeys }
     /// The number of system records and commit records that have an expiry.
-    package var expiringInternalKeys: Int { counters.totals.expiringInternalValues }
+    package var expiringInternalKeys: Int { counters.totals.expiringInternalValues - counters.tags }
 
     package func hash(of key: GrepvineKey) -> KeyHash {
         key.bytes.withUnsafeBytes { hash(of: $0, partition: Partition(of: key)) }
@@ -507,7 +507,9 @@ extension RecordWriter.Source {
         if kind == .tombstone, stored.isTombstone { return true }
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
-        guard stored.contentType == contentType, stored.valueLength == value.count else {
+        guard stored.contentType == contentType, stored.valueLength == value.count,
+            stored.stamp == stamp
+        else {
             return false
         }
         // A spilled value is assumed to be equal, to avoid a disk read.
@@ -523,7 +525,8 @@ extension RecordWriter.Source {
     init(_ record: RecordView) {
         self.init(
             key: record.key, version: record.version, kind: record.kind, expiry: record.expiry,
-            contentType: record.contentType, partition: record.partition, value: record.storedValue)
+            contentType: record.contentType, partition: record.partition, value: record.storedValue,
+            stamp: record.stamp)
     }
 }
 
@@ -1281,7 +1284,7 @@ extension RecordStore {
     private mutating func chooseVictim() -> Bool {
         let isSpilling = evictor.mode == .spilling
         let isVolatile = configuration.evictsOnlyExpiring && !isSpilling
-        guard !isVolatile || counters.totals.expiring > counters.totals.expiringInternalValues,
+        guard !isVolatile || counters.totals.expiring > expiringInternalKeys,
             let victim = evictor.beginScan(in: segments)
         else { return false }
         // Stop compacting a segment that is about to be spilled to disk: the index will point at
@@ -1344,7 +1347,7 @@ extension RecordStore {
     /// is a commit record or a system record, which no client could write again.
     private func policyMayTake(_ record: RecordView) -> Bool {
         if configuration.evictsOnlyExpiring {
-            return record.isExpiring && !record.contentType.isHidden
+            return record.isExpiring && !record.contentType.isPinned && !record.contentType.isChunk
                 && !record.isExpired(at: evictor.time + .milliseconds(1))
         }
         return record.isExpired(at: now)

@@ -1,4 +1,4 @@
-public import GrepvineClient
+public import Grepvine
 public import GrepvineDistCore
 import GrepvineEngine
 public import GrepvineServer
@@ -29,7 +29,7 @@ public final class GrepvineTestCluster: Sendable {
     ///
     /// - Parameter configure: Changes the client's settings before it starts.
     /// - Returns: A running client.
-    /// - Throws: Any failure of `GrepvineClient.start()`.
+    /// - Throws: `bad-configuration` if a setting is invalid.
     public func makeClient(
         _ configure: (inout GrepvineClientConfiguration) throws -> Void = { _ in }
     ) throws -> GrepvineClient {
@@ -97,7 +97,7 @@ public final class GrepvineTestCluster: Sendable {
         let start = SystemClock.instant()
         while let obstacle = try await obstacle() {
             guard SystemClock.instant() - start < timeout else {
-                throw GrepvineFailure(
+                throw GrepvineError.notApplied(
                     .timedOut, "the cluster is not stable after \(timeout.clamped): \(obstacle)")
             }
             try await Task.sleep(for: .milliseconds(10))
@@ -116,7 +116,7 @@ public final class GrepvineTestCluster: Sendable {
                 (epoch, obstacle) = try await server.inspect {
                     ($0.topology?.epoch, obstacleToServing(of: $0, with: names))
                 }
-            } catch let failure as GrepvineFailure {
+            } catch let failure as GrepvineError {
                 return "\(name): \(failure.message)"
             }
             if let obstacle { return "\(name): \(obstacle)" }
@@ -140,9 +140,9 @@ private func obstacleToServing(of node: Node, with names: [String]) -> String? {
 /// nodes and clients.
 ///
 ///     try await withTestCluster(nodes: 3) { cluster in
-///         try await cluster.client.set("greeting", "hello")
+///         try await cluster.client.strings.set("greeting", "hello")
 ///         try await cluster.kill(0)
-///         #expect(try await cluster.client.get("greeting")?.text == "hello")
+///         #expect(try await cluster.client.strings.get("greeting") == "hello")
 ///     }
 ///
 /// - Parameters:
@@ -162,7 +162,8 @@ public func withTestCluster<Value>(
     body: (GrepvineTestCluster) async throws -> Value
 ) async throws -> Value {
     guard (1...64).contains(nodes) else {
-        throw GrepvineFailure(.badConfiguration, "nodes is \(nodes), it must be between 1 and 64")
+        throw GrepvineError.notApplied(
+            .badConfiguration, "nodes is \(nodes), it must be between 1 and 64")
     }
     let members = try TestNodes(isPersistent: persistent, configure: configure)
     let value: Value

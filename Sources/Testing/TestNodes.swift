@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineGossip
 import GrepvineServer
@@ -49,7 +49,7 @@ final class TestNodes: @unchecked Sendable {
     func node(_ number: Int) throws -> Instance {
         let all = all
         guard all.indices.contains(number) else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .badRequest, "there is no node \(number); the nodes are 0 to \(all.count - 1)")
         }
         return all[number]
@@ -72,7 +72,7 @@ final class TestNodes: @unchecked Sendable {
         configuration.node.gossip.gossipInterval = .milliseconds(10)
         configuration.dataDirectory = directory?.appending(path: "node-\(number)").path
         configuration.fsync = .off
-        configuration.hooks.logger = SilentLogger()
+        configuration.hooks.logger = GrepvineLogger(isEnabled: { _ in false }, log: { _ in })
         configure(&configuration)
         let server = try makeServer(configuration, expecting: expected)
         let instance = Instance(
@@ -141,9 +141,4 @@ final class TestNodes: @unchecked Sendable {
         defer { if let directory { try? FileManager.default.removeItem(at: directory) } }
         try await end(Array(all.indices)) { $0.kill() }
     }
-}
-
-private struct SilentLogger: GrepvineLogger {
-    func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool { false }
-    func log(_ event: GrepvineLogEvent) {}
 }

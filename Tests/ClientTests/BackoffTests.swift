@@ -1,6 +1,6 @@
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 @Suite("Reconnect backoff")
 struct BackoffTests {
@@ -11,7 +11,7 @@ struct BackoffTests {
         let dispatcher = try ClientEventLoop(GrepvineClientConfiguration(seeds: [seed]))
         let link = dispatcher.link(to: seed)
         return (0..<10).map { _ -> Duration in
-            dispatcher.fail(link, GrepvineFailure(.unavailable, "nobody is there"))
+            dispatcher.fail(link, GrepvineError.notApplied(.unavailable, "nobody is there"))
             return link.retryAt - dispatcher.now
         }
     }

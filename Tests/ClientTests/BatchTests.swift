@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import TestSupport
 import Testing
 
@@ -10,18 +10,18 @@ struct BatchTests {
             var values = Dictionary(uniqueKeysWithValues: (0..<100).map { ("k\($0)", "v\($0)") })
             values[""] = "no key"
             values["large"] = String(repeating: "x", count: 2000)
-            let written = try await client.set(values, expiration: .after(.seconds(100)))
-            #expect(written.failures.mapValues(\.code) == ["": .badRequest, "large": .tooLarge])
-            #expect(written.receipts.count == 100 && written["other"] == nil)
+            let written = try await client.strings.set(values, expiration: .after(.seconds(100)))
+            #expect(written.errors.mapValues(\.code) == ["": .badRequest, "large": .tooLarge])
+            #expect(written.receipts.count == 100 && written.receipts["other"] == nil)
             let failure = await thrown { try written.throwIfFailed() }
             #expect(failure?.code == .badRequest && failure?.isDefinite == false)
 
-            let entries = try await client.get((0..<100).map { "k\($0)" })
+            let entries = try await client.strings.entries((0..<100).map { "k\($0)" })
             #expect(entries.mapValues(\.version) == written.receipts.mapValues(\.version))
-            #expect(entries["k7"]?.text == "v7" && entries["k7"]?.contentType == .text)
+            #expect(entries["k7"]?.value == "v7" && entries["k7"]?.contentType == .text)
             #expect(entries["k7"]?.expiry != nil)
 
-            let deleted = try await client.delete(["k1", "k1", "none"])
+            let deleted = try await client.strings.delete(["k1", "k1", "none"])
             try deleted.throwIfFailed()
             #expect(deleted.receipts.mapValues(\.existed) == ["k1": true, "none": false])
         }
@@ -35,11 +35,11 @@ struct BatchTests {
         cluster.onData { _ in
             attempts.add(())
             guard attempts.all.count == 1 else { return .reply(.written(FakeCluster.receipt)) }
-            return .reply(.failure(GrepvineFailure(.overloaded, "busy", isDefinite: isDefinite)))
+            return .reply(.failure(GrepvineError(.overloaded, "busy", isDefinite: isDefinite)))
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let result = try await client.set(["k": "v"])
-            #expect(result.failures.isEmpty == isDefinite)
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let result = try await client.strings.set(["k": "v"])
+            #expect(result.errors.isEmpty == isDefinite)
         }
         #expect(attempts.all.count == (isDefinite ? 2 : 1))
     }
@@ -51,11 +51,11 @@ struct BatchTests {
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.maxInFlight, configuration.timeout) = (16, .seconds(100))
         let keys = (0..<20).flatMap { [cluster.key(ownedBy: 0, $0), cluster.key(ownedBy: 1, $0)] }
-        try await withClient(configuration) { client in
-            _ = try await client.get("topology")
+        try await withGrepvineClient(configuration) { client in
+            _ = try await client.strings.get("topology")
             let earlier = cluster.nodes.map(\.data.count)
             cluster.nodes[0].onRequest { _ in .hold }
-            let batch = Task { await throwsCancellation { try await client.delete(keys) } }
+            let batch = Task { await throwsCancellation { try await client.strings.delete(keys) } }
             await cluster.nodes[1].data(earlier[1] + 20)
             await cluster.nodes[0].data(earlier[0] + 2)
             batch.cancel()
@@ -72,10 +72,10 @@ struct BatchTests {
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxInFlight = 8
         let keys = (0..<10).map { GrepvineKey("k\($0)") }
-        try await withClient(configuration) { client in
-            let result = try await client.delete(keys, timeout: .milliseconds(300))
-            #expect(result.failures.values.map(\.code) == Array(repeating: .timedOut, count: 10))
-            let indefinite = result.failures.filter { !$0.value.isDefinite }.keys
+        try await withGrepvineClient(configuration) { client in
+            let result = try await client.strings.with(timeout: .milliseconds(300)).delete(keys)
+            #expect(result.errors.values.map(\.code) == Array(repeating: .timedOut, count: 10))
+            let indefinite = result.errors.filter { !$0.value.isDefinite }.keys
             let sent = await cluster.nodes[0].data(indefinite.count).map(\.request)
             #expect(indefinite.count <= 2 && Set(sent) == Set(indefinite.map { .delete($0, nil) }))
         }
@@ -100,18 +100,19 @@ struct BatchTests {
             }
         }
         defer { replies.cancel() }
-        let result = try await withClient(configuration) {
-            try await $0.delete(keys, timeout: timeout)
+        let result = try await withGrepvineClient(configuration) {
+            try await $0.strings.with(timeout: timeout).delete(keys)
         }
-        #expect(result.failures.isEmpty == (timeout == nil))
+        #expect(result.errors.isEmpty == (timeout == nil))
     }
 
     @Test("a batch with a value that cannot be encoded writes nothing")
     func unencodable() async throws {
         try await withSingleNode { client in
-            let failure = await thrown { try await client.set(json: ["a": 1, "b": Double.nan]) }
+            let numbers = client.keyspace(of: Double.self)
+            let failure = await thrown { try await numbers.set(["a": 1, "b": .nan]) }
             #expect(failure?.code == .badValue)
-            let values = try await client.get(["a", "b"], as: Double.self)
+            let values = try await numbers.get(["a", "b"])
             #expect(values.isEmpty)
         }
     }

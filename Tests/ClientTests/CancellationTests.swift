@@ -1,28 +1,28 @@
-import GrepvineClient
+import Grepvine
 import TestSupport
 import Testing
 
 @Suite("Cancellation", .timeLimit(.minutes(5)))
 struct CancellationTests {
     private static let calls: [String: @Sendable (GrepvineClient) async throws -> Void] = [
-        "get": { _ = try await $0.get("k") },
-        "get as": { _ = try await $0.get("k", as: Int.self) },
-        "get many": { _ = try await $0.get(["k"]) },
-        "set": { try await $0.set("k", "v") },
-        "set if": { _ = try await $0.set("k", "v", if: .absent) },
-        "set many": { _ = try await $0.set(["k": "v"]) },
-        "delete": { try await $0.delete("k") },
-        "delete many": { _ = try await $0.delete(["k"]) },
-        "expire": { try await $0.expire("k", after: .seconds(1)) },
-        "ttl": { _ = try await $0.ttl("k") },
-        "increment": { try await $0.increment("k", expiringAfter: .seconds(1)) },
-        "update": { try await $0.update("k") { _ in nil } },
+        "get": { _ = try await $0.strings.get("k") },
+        "entry": { _ = try await $0.bytes.entry("k") },
+        "get many": { _ = try await $0.strings.get(["k"]) },
+        "set": { try await $0.strings.set("k", "v") },
+        "set if": { _ = try await $0.strings.set("k", "v", if: .absent) },
+        "set many": { _ = try await $0.strings.set(["k": "v"]) },
+        "delete": { try await $0.strings.delete("k") },
+        "delete many": { _ = try await $0.strings.delete(["k"]) },
+        "expire": { try await $0.strings.setExpiration(of: "k", to: .after(.seconds(1))) },
+        "ttl": { _ = try await $0.strings.timeToLive(of: "k") },
+        "increment": { try await $0.strings.increment("k", expiringAfter: .seconds(1)) },
+        "update": { try await $0.strings.update("k") { _ in nil } },
         "members": { _ = try await $0.members() },
-        "grep": { _ = try await $0.grep(GrepQuery("x")).collected() },
-        "hits": { _ = try await $0.grep(GrepQuery("x")).hits.collected() },
-        "keys": { _ = try await $0.keys().collected() },
-        "session": { _ = try await $0.session().get("k") },
-        "namespace": { _ = try await $0.namespace("n", of: Int.self).get("k") },
+        "grep": { _ = try await $0.strings.grep(GrepQuery("x")).collected() },
+        "hits": { _ = try await $0.strings.grep(GrepQuery("x")).hits.collected() },
+        "ids": { _ = try await $0.strings.ids().collected() },
+        "session": { _ = try await $0.strings.with(session: GrepvineSession()).get("k") },
+        "prefix": { _ = try await $0.keyspace("n:", of: Int.self).get("k") },
     ]
 
     @Test(
@@ -36,7 +36,7 @@ struct CancellationTests {
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         // The node ignores direct reads, so those calls must fall back to a request.
         configuration.ownerTimeout = .milliseconds(250)
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             let task = Task { await throwsCancellation { try await call(client) } }
             await cluster.nodes[0].data(1)
             task.cancel()
@@ -48,7 +48,7 @@ struct CancellationTests {
     func beforeSending() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             await Task {
                 withUnsafeCurrentTask { $0?.cancel() }
                 for (name, call) in Self.calls {

@@ -2,7 +2,7 @@ import GrepvineTesting
 import TestSupport
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 /// Collections that a node stores in chunks, read by the Swift client.
 @Suite("Reads of chunked collections", .long, .timeLimit(.minutes(5)))
@@ -27,7 +27,7 @@ struct ChunkedCollectionTests {
         try await client.send(.outcome(of: command, on: key), of: .init(nil), timeout: nil).reply
     }
 
-    private func root(of key: GrepvineKey, _ client: GrepvineClient) async throws -> GrepvineEntry {
+    private func root(of key: GrepvineKey, _ client: GrepvineClient) async throws -> StoredEntry {
         try #require(try await client.send(.entry(of: key, nil), of: .init(nil), timeout: nil))
     }
 
@@ -53,14 +53,14 @@ struct ChunkedCollectionTests {
         "every kind of read returns the elements that the collection has without chunks",
         arguments: ["rpush", "hset", "sadd", "zadd", "xadd"])
     func allElements(_ name: String) async throws {
-        var expected: GrepvineEntry?
+        var expected: StoredEntry?
         try await withNode(chunkSize: 1 << 20) { client in
             try await fill("k", with: name, client)
             expected = try await root(of: "k", client)
         }
         // Hashes and sets have no order.
-        func lines(_ entry: GrepvineEntry?) -> [Substring] {
-            let lines = String(decoding: entry?.value ?? [], as: UTF8.self).split(separator: "\n")
+        func lines(_ value: [UInt8]?) -> [Substring] {
+            let lines = String(decoding: value ?? [], as: UTF8.self).split(separator: "\n")
             return name == "hset" || name == "sadd" ? lines.sorted() : lines
         }
         try await withNode { client in
@@ -68,11 +68,13 @@ struct ChunkedCollectionTests {
             let root = try await root(of: "k", client)
             #expect(root.contentType.isChunked)
             let entries = [
-                try await client.get("k"), try await client.get("k", consistency: .one),
-                try await client.get(["k", "other"])["k"], try await client.session().get("k"),
+                try await client.bytes.entry("k"),
+                try await client.bytes.with(consistency: .one).entry("k"),
+                try await client.bytes.entries(["k", "other"])["k"],
+                try await client.bytes.with(session: GrepvineSession()).entry("k"),
             ]
             for entry in entries {
-                #expect(lines(entry) == lines(expected))
+                #expect(lines(entry?.value) == lines(expected?.value))
                 #expect(entry?.contentType == expected?.contentType)
                 #expect(entry?.version == root.version)
             }
@@ -93,7 +95,7 @@ struct ChunkedCollectionTests {
             let page = try #require(CollectionPage(try await send(first, on: "k", client)))
             try #require(page.next != nil)
             try await run(AtomicCommand("ltrim", "0", "299"), on: "k", client)
-            let entry = try await client.reassembled(page.root, of: "k", nil, nil)
+            let entry = try await KeyOperations(client).reassembled(page.root, of: "k", nil)
             #expect(
                 entry.map { String(decoding: $0.value, as: UTF8.self) }
                     == Self.elements.map { $0 + "\n" }.joined())
@@ -145,7 +147,7 @@ struct ChunkedCollectionTests {
             let stale = try await root(of: "k", client)
             try await run(AtomicCommand("ltrim", "100", "-1"), on: "k", client)
             let current = try await root(of: "k", client)
-            let entry = try await client.reassembled(stale, of: "k", nil, nil)
+            let entry = try await KeyOperations(client).reassembled(stale, of: "k", nil)
             #expect(
                 entry.map { String(decoding: $0.value, as: UTF8.self) }
                     == Self.elements[100...].map { $0 + "\n" }.joined())
@@ -157,7 +159,7 @@ struct ChunkedCollectionTests {
     func reservedKey() async throws {
         try await withNode { client in
             let chunk = InternalKey.chunk(Array("name".utf8), of: "k")
-            #expect(await thrown { try await client.delete(chunk) }?.code == .badRequest)
+            #expect(await thrown { try await client.strings.delete(chunk) }?.code == .badRequest)
         }
     }
 }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTesting
 import GrepvineTransport
 import Testing
@@ -23,11 +23,11 @@ struct ClientAddressTests {
                 $0.routing = .proxy(first.address)
             }
             // The write needs both nodes, so the peers still use each other's own address.
-            try await client.set("k", "v", consistency: .all)
+            try await client.strings.with(consistency: .all).set("k", "v")
             let members = try await client.topology().members.sorted { $0.name < $1.name }
             #expect(members.map(\.address) == [first.address, advertised])
             #expect(members.map(\.process) == ["p1", "p2"])
-            let statuses = try await client.members()
+            let statuses = try await client.memberStatuses()
             #expect(statuses.map(\.address) == [first.address, advertised])
             #expect(statuses.map(\.respPort) == [first.respPort, 2])
         }
@@ -46,7 +46,7 @@ struct ClientAddressTests {
         var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.node.clientHost = String(repeating: "a", count: 181)
-        #expect(throws: GrepvineFailure.self) {
+        #expect(throws: GrepvineError.self) {
             try GrepvineServer(configuration, log: LogWriter(node: "n", minimum: .error))
         }
     }

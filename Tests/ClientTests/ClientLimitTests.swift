@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -12,17 +12,17 @@ struct ClientLimitTests {
         cluster.holdData()
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxInFlight = 2
-        try await withClient(configuration) { client in
-            async let first = client.get("a")
-            async let second = client.get("b")
+        try await withGrepvineClient(configuration) { client in
+            async let first = client.strings.get("a")
+            async let second = client.strings.get("b")
             let held = await cluster.nodes[0].data(2)
-            let failure = await thrown { try await client.set("c", "v") }
+            let failure = await thrown { try await client.strings.set("c", "v") }
             #expect(failure?.code == .overloaded)
             #expect(failure?.isDefinite == true)
             #expect(failure?.message.contains("the limit is 2") == true)
             for exchange in held { cluster.nodes[0].reply(exchange, .entry(nil)) }
-            let entries = try await [first, second]
-            #expect(entries == [nil, nil])
+            let values = try await [first, second]
+            #expect(values == [nil, nil])
         }
         #expect(cluster.nodes[0].data.count == 2)
     }
@@ -33,10 +33,10 @@ struct ClientLimitTests {
         defer { node.stop() }
         var configuration = GrepvineClientConfiguration.untimed(seeds: [node.address])
         configuration.maxInFlight = 1
-        try await withClient(configuration) { client in
-            let waiting = Task { await throwsCancellation { try await client.get("a") } }
+        try await withGrepvineClient(configuration) { client in
+            let waiting = Task { await throwsCancellation { try await client.strings.get("a") } }
             await node.requests.count(1)
-            let failure = await thrown { try await client.get("b") }
+            let failure = await thrown { try await client.strings.get("b") }
             #expect(failure?.code == .overloaded)
             waiting.cancel()
             #expect(await waiting.value)
@@ -49,12 +49,12 @@ struct ClientLimitTests {
         defer { cluster.stop() }
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxFrame = 64 << 10
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             let value = [UInt8](repeating: 1, count: 64 << 10)
-            let failure = await thrown { try await client.set("k", value) }
+            let failure = await thrown { try await client.bytes.set("k", value) }
             #expect(failure?.code == .tooLarge)
             #expect(failure?.isDefinite == true)
-            try await client.set("k", Array(value.prefix(60 << 10)))
+            try await client.bytes.set("k", Array(value.prefix(60 << 10)))
         }
         #expect(cluster.nodes[0].data.count == 1)
     }
@@ -63,9 +63,9 @@ struct ClientLimitTests {
     func keyLength(_ count: Int) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let key = GrepvineKey([UInt8](repeating: 1, count: count))
-            let failure = await thrown { try await client.delete(key) }
+            let failure = await thrown { try await client.strings.delete(key) }
             #expect(failure?.isDefinite == true)
         }
         #expect(cluster.nodes[0].requests.all.isEmpty)
@@ -75,13 +75,13 @@ struct ClientLimitTests {
     func unresponsiveNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(GrepvineClientConfiguration(seeds: cluster.seeds)) { client in
-            _ = try await client.get("k")
+        try await withGrepvineClient(GrepvineClientConfiguration(seeds: cluster.seeds)) { client in
+            _ = try await client.strings.get("k")
             cluster.nodes[0].hang()
             cluster.nodes[0].onHello(.welcome())
             await cluster.nodes[0].closed.count(1)
             cluster.nodes[0].onRequest { _ in .reply(.entry(nil)) }
-            let entry = try await client.get("k")
+            let entry = try await client.strings.get("k")
             #expect(entry == nil)
         }
     }

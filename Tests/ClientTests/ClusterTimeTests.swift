@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -20,9 +20,10 @@ struct ClusterTimeTests {
                 if case .write = $0 { .write(.accepted) } else { .read(.absent()) }
             }
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             for owner in 0..<3 {
-                _ = try await client.get(cluster.key(ownedBy: owner), consistency: .quorum)
+                _ = try await client.strings.with(consistency: .quorum).get(
+                    cluster.key(ownedBy: owner))
             }
             for node in cluster.nodes { _ = try await client.settings(of: node.address) }
             try await body(client, cluster)
@@ -40,8 +41,8 @@ struct ClusterTimeTests {
         arguments: [-5400, 90])
     func relative(seconds: Int) async throws {
         try await withOwners(ahead: .seconds(seconds)) { client, cluster in
-            try await client.set(
-                Self.key, [1], expiration: .after(.seconds(60)), consistency: .quorum)
+            try await client.bytes.with(consistency: .quorum).set(
+                Self.key, [1], expiration: .after(.seconds(60)))
             let requests = cluster.nodes.flatMap(\.dataRequests)
             #expect(
                 requests.contains(
@@ -53,8 +54,8 @@ struct ClusterTimeTests {
     @Test("without skew the client coordinates the write and adds the TTL to its timestamp")
     func synchronisedClocks() async throws {
         try await withOwners(ahead: .zero) { client, cluster in
-            try await client.set(
-                Self.key, [1], expiration: .after(.seconds(60)), consistency: .all)
+            try await client.bytes.with(consistency: .all).set(
+                Self.key, [1], expiration: .after(.seconds(60)))
             let records = written(cluster)
             #expect(records.count == 3)
             for record in records {
@@ -75,10 +76,7 @@ struct ClusterTimeTests {
                     return .reply(.entry(entry))
                 }
             }
-            guard case .remaining(let time) = try await client.ttl(Self.key) else {
-                Issue.record("expected a remaining TTL")
-                return
-            }
+            let time = try #require(try await client.bytes.timeToLive(of: Self.key))
             #expect(time <= .seconds(1000) && time > .seconds(900))
         }
     }

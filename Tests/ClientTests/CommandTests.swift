@@ -1,9 +1,9 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTesting
 import TestSupport
 import Testing
 
-@Suite("Commands, collections, messages and queries", .timeLimit(.minutes(5)))
+@Suite("Commands, messages and queries", .timeLimit(.minutes(5)))
 struct CommandTests {
     @Test("commands and transactions run on the keys of any owners")
     func commands() async throws {
@@ -17,7 +17,7 @@ struct CommandTests {
                 ["SET", "c", "1"], ["INCR", "a"], ["MGET", "c", "d"],
             ])
             guard case .failure(let failure) = replies[1] else {
-                throw GrepvineFailure(.badValue, "\(replies)")
+                throw GrepvineError.notApplied(.badValue, "\(replies)")
             }
             #expect(replies[0].text == "OK" && failure.code == .wrongType)
             #expect(replies[2] == .array([.string([49]), .null]))
@@ -31,59 +31,69 @@ struct CommandTests {
             ["SELECT", "1"], ["MULTI"], ["SUBSCRIBE", "news"], ["CONFIG", "GET", "*"],
             ["XREAD", "BLOCK", "0", "STREAMS", "k", "$"], ["putback", "lpush", "x"],
             ["GET", [UInt8]([0xff] + "grepvine{0}s".utf8)], ["EVAL", "return 1", "5"],
-        ] as [GrepvineCommand])
-    func refusals(_ command: GrepvineCommand) async throws {
+        ] as [[any GrepvineBytesConvertible]])
+    func refusals(_ command: [any GrepvineBytesConvertible]) async throws {
         try await withSingleNode { client throws in
             #expect(await thrown { try await client.execute(command) }?.code == .badRequest)
             let failure = await thrown {
                 try await client.execute(transaction: [["SET", "other", "1"], command])
             }
             #expect(failure?.code == .badRequest)
-            #expect(try await client.get("other") == nil)
+            #expect(try await client.strings.get("other") == nil)
         }
     }
 
-    @Test("views read and change hashes, sets and sorted sets")
-    func views() async throws {
+    @Test("commands read and change hashes, sets and sorted sets")
+    func collections() async throws {
+        let (a, b) = (GrepvineReply.string([97]), GrepvineReply.string([98]))
+        let steps: [(command: [any GrepvineBytesConvertible], reply: GrepvineReply)] = [
+            (["HSET", "h", "a", 1, "b", "x"], .integer(2)),
+            (["HINCRBY", "h", "a", 2], .integer(3)),
+            (["HDEL", "h", "b", "c"], .integer(1)),
+            (["HGETALL", "h"], .array([a, .string([51])])),
+            (["HMGET", "h", "a", "b"], .array([.string([51]), .null])),
+            (["HLEN", "h"], .integer(1)),
+            (["SADD", "s", "a", "b", "a"], .integer(2)),
+            (["SREM", "s", "a"], .integer(1)),
+            (["SISMEMBER", "s", "a"], .integer(0)),
+            (["SISMEMBER", "s", "b"], .integer(1)),
+            (["SMEMBERS", "s"], .array([b])),
+            (["SCARD", "s"], .integer(1)),
+            (["ZADD", "z", 1, "a", Double.infinity, "b", 0, "c"], .integer(3)),
+            (["ZINCRBY", "z", 0.5, "a"], .double(1.5)),
+            (["ZREM", "z", "c"], .integer(1)),
+            (["ZSCORE", "z", "a"], .double(1.5)),
+            (["ZSCORE", "z", "c"], .null),
+            (
+                ["ZRANGE", "z", 0, 4, "REV", "WITHSCORES"],
+                .array([b, .double(.infinity), a, .double(1.5)])
+            ),
+            (["ZCARD", "z"], .integer(2)),
+        ]
         try await withSingleNode { client throws in
-            let (hash, set) = (client.hash(at: "h"), client.set(at: "s"))
-            #expect(try await hash.set(["a": "1", "b": "x"]) == 2)
-            #expect(try await hash.increment("a", by: 2) == 3)
-            #expect(try await hash.remove(["b", "c"]) == 1)
-            #expect(try await hash.remove([]) == 0)
-            #expect(try await hash.contents() == ["a": "3"])
-            #expect(try await [hash.value(for: "a"), hash.value(for: "b")] == ["3", nil])
-            #expect(try await set.insert(["a", "b", "a"]) == 2)
-            #expect(try await set.remove(["a"]) == 1)
-            #expect(try await [set.contains("a"), set.contains("b")] == [false, true])
-            #expect(try await set.members() == ["b"])
-            let scores = client.sortedSet(at: "z")
-            #expect(try await scores.set(["a": 1, "b": .infinity, "c": 0]) == 3)
-            #expect(try await scores.increment("a", by: 0.5) == 1.5)
-            #expect(try await scores.remove(["c"]) == 1)
-            #expect(try await [scores.score(of: "a"), scores.score(of: "c")] == [1.5, nil])
-            let best = try await scores.members(at: 0..<5, descending: true)
-            #expect(best.map(\.member) == ["b", "a"] && best.map(\.score) == [.infinity, 1.5])
-            #expect(try await [hash.count(), set.count(), scores.count()] == [1, 1, 2])
+            for (command, reply) in steps {
+                #expect(try await client.execute(command) == reply, "\(command)")
+            }
         }
     }
 
     @Test("typed calls on a collection report the wrong type, and leave it as it is")
     func wrongType() async throws {
         try await withSingleNode { client in
-            try await client.hash(at: "k").set(["f": "v"])
+            try await client.execute(["HSET", "k", "f", "v"])
             let calls: [() async throws -> Void] = [
-                { _ = try await client.get("k", as: String.self) },
-                { _ = try await client.get(["k"], as: String.self) },
-                { _ = try await client.update("k") { $0?.value } },
-                { _ = try await client.increment("k") },
-                { _ = try await client.increment("k", expiringAfter: .seconds(9)) },
-                { _ = try await client.get("k", path: "$", as: String.self) },
-                { _ = try await client.set(at: "k").count() },
+                { _ = try await client.strings.get("k") },
+                { _ = try await client.strings.get(["k"]) },
+                { _ = try await client.bytes.update("k") { $0 } },
+                { _ = try await client.strings.increment("k") },
+                { _ = try await client.strings.increment("k", expiringAfter: .seconds(9)) },
+                { _ = try await client.strings.get("k", path: "$", as: String.self) },
+                { _ = try await client.execute(["SCARD", "k"], isReadOnly: true) },
             ]
             for call in calls { #expect(await thrown { try await call() }?.code == .wrongType) }
-            #expect(try await client.get("k")?.text == nil)
-            #expect(try await client.hash(at: "k").contents() == ["f": "v"])
+            #expect(try await client.bytes.entry("k")?.contentType == .hash)
+            #expect(
+                try await client.execute(["HGETALL", "k"]).elements?.map(\.text) == ["f", "v"])
         }
     }
 
@@ -92,10 +102,12 @@ struct CommandTests {
         try await withSingleNode { plain in
             var configuration = plain.configuration
             configuration.nearCache = GrepvineNearCacheConfiguration(maxBytes: 1 << 20)
-            try await withClient(configuration) { client in
-                while client.nearCacheStatistics?.hits == 0 { _ = try await client.get("b") }
+            try await withGrepvineClient(configuration) { client in
+                while client.nearCacheStatistics?.hits == 0 {
+                    _ = try await client.strings.get("b")
+                }
                 try await client.execute(["MSET", "a", "1", "b", "2"])
-                #expect(try await client.get("b")?.text == "2")
+                #expect(try await client.strings.get("b") == "2")
             }
         }
     }
@@ -110,8 +122,10 @@ struct CommandTests {
                 for number in 0..<50 {
                     #expect(try await client.publish("\(number)", to: "news") == 2)
                 }
-                for subscription in [direct, matching] {
-                    let messages = try await subscription.prefix(50).collected()
+                let received = try await [
+                    direct.prefix(50).collected(), matching.prefix(50).collected(),
+                ]
+                for messages in received {
                     #expect(messages.map(\.text) == (0..<50).map { "\($0)" })
                     #expect(messages.allSatisfy { $0.channel == "news" })
                 }
@@ -154,23 +168,24 @@ struct CommandTests {
     @Test("values are read and deleted by query and by prefix")
     func queries() async throws {
         try await withSingleNode { client in
-            let words = client.namespace("w", of: String.self)
+            let words = client.keyspace("w:", of: String.self)
             let all = (100..<400).map { ("\($0)", $0 % 2 == 0 ? "even" : "odd") }
             try await words.set(Dictionary(uniqueKeysWithValues: all)).throwIfFailed()
-            try await client.set("outside", json: "even")
+            try await client.strings.set("outside", "even")
             var query = GrepQuery("even")
             let found = try await words.values(matching: query).collected()
-            #expect(found.map(\.id) == all.filter { $0.1 == "even" }.map(\.0))
+            #expect(found.map(\.id.text) == all.filter { $0.1 == "even" }.map(\.0))
             #expect(found.allSatisfy { $0.value == "even" })
             #expect(try await words.delete(matching: query) == 150)
             #expect(
-                try await client.values(matching: query, as: String.self).collected().count == 1)
+                try await client.strings.values(matching: query).collected().count == 1)
             (query.pattern, query.limit) = ("odd", 3)
             #expect(try await words.values(matching: query).collected().count == 3)
             #expect(await thrown { try await words.delete(matching: query) }?.code == .badRequest)
-            #expect(await thrown { try await client.delete(withPrefix: "") }?.code == .badRequest)
-            #expect(try await words.delete(withPrefix: "1") == 50)
-            #expect(try await words.keys().collected().count == 100)
+            #expect(
+                await thrown { try await client.strings.delete(prefix: "") }?.code == .badRequest)
+            #expect(try await words.delete(prefix: "1") == 50)
+            #expect(try await words.ids().collected().count == 100)
         }
     }
 }

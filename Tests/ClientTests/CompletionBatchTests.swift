@@ -1,7 +1,7 @@
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 /// Tests that run each batch themselves. A batch that is not run stands for a blocked thread pool.
 @Suite("Completion batches", .timeLimit(.minutes(5)))

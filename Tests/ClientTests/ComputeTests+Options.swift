@@ -1,20 +1,20 @@
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 /// Stale-while-revalidate and "not found" results.
 extension ComputeTests {
     /// Reads `k`, which counts as stale if it expires within an hour.
     private func read(_ client: GrepvineClient, _ work: Gated) async throws -> String {
-        try await client.getOrCompute(
-            "k", as: String.self, expiration: .after(.seconds(600)),
-            staleWhileRevalidate: .seconds(3600), work.compute)
+        let policy = GrepvineComputePolicy(
+            expiration: .after(.seconds(600)), staleWhileRevalidate: .seconds(3600))
+        return try await client.strings.getOrCompute("k", policy: policy, work.compute)
     }
 
     @Test("a stale value is returned at once and refreshed by one client")
     func refresh() async throws {
         try await withClients { first, second in
-            try await first.set("k", json: "stale", expiration: .after(.seconds(3000)))
+            try await first.strings.set("k", "stale", expiration: .after(.seconds(3000)))
             let work = Gated("fresh")
             for client in [first, first, second, second] {
                 #expect(try await read(client, work) == "stale")
@@ -22,9 +22,7 @@ extension ComputeTests {
             await work.starts.count(1)
             work.gate.add(())
             try await until { try await read(second, work) == "fresh" }
-            guard case .remaining(let ttl) = try await first.ttl("k") else {
-                throw GrepvineFailure(.badValue, "no expiry")
-            }
+            let ttl = try #require(try await first.strings.timeToLive(of: "k"))
             #expect(ttl > .seconds(4000) && work.starts.all.count == 1)
         }
     }
@@ -32,23 +30,23 @@ extension ComputeTests {
     @Test("a refresh is cancelled by a delete of its key or by shutdown", arguments: [false, true])
     func endedRefresh(isShutDown: Bool) async throws {
         try await withClients { first, second in
-            try await first.set("k", json: "stale", expiration: .after(.seconds(3000)))
+            try await first.strings.set("k", "stale", expiration: .after(.seconds(3000)))
             let work = Gated("fresh")
             _ = try await read(first, work)
             await work.starts.count(1)
-            if isShutDown { await first.shutdown() } else { try await second.delete("k") }
+            if isShutDown { await first.shutdown() } else { try await second.strings.delete("k") }
             await work.cancellations.count(1)
-            #expect(try await second.get("k", as: String.self) == (isShutDown ? "stale" : nil))
+            #expect(try await second.strings.get("k") == (isShutDown ? "stale" : nil))
         }
     }
 
     @Test("a value can be served stale for the longest duration")
     func longestStaleWindow() async throws {
         try await withClients { client, _ in
-            _ = try await client.getOrCompute(
-                "k", expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(Int64.max)
-            ) { [1] }
-            #expect(try await client.get("k")?.value == [1])
+            let policy = GrepvineComputePolicy(
+                expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(Int64.max))
+            _ = try await client.bytes.getOrCompute("k", policy: policy) { [1] }
+            #expect(try await client.bytes.get("k") == [1])
         }
     }
 
@@ -69,21 +67,24 @@ extension ComputeTests {
     @Test("\"not found\" is shared by all clients, is no value, and ends with a delete")
     func notFound() async throws {
         try await withClients { first, second in
-            let runs = Journal<Void>()
+            let (runs, policy) = (
+                Journal<Void>(), GrepvineComputePolicy(notFoundTTL: .seconds(600))
+            )
             func read(_ client: GrepvineClient) async throws -> [UInt8]? {
-                try await client.getOrCompute("k", notFoundTTL: .seconds(600)) {
+                try await client.bytes.getOrCompute("k", policy: policy) {
                     runs.add(())
                     return nil
                 }
             }
             for client in [first, second, first] { #expect(try await read(client) == nil) }
-            #expect(try await second.get("k") == nil)
+            #expect(try await second.strings.get("k") == nil)
             #expect(runs.all.count == 1)
-            try await second.delete("k")
+            try await second.strings.delete("k")
             #expect(try await read(first) == nil)
             #expect(runs.all.count == 2)
             // A call that needs a value does not accept the result.
-            #expect(try await second.getOrCompute("k") { [1] } == [1])
+            let needed: [UInt8] = try await second.bytes.getOrCompute("k", policy: policy) { [1] }
+            #expect(needed == [1])
             #expect(try await read(first) == [1])
             #expect(runs.all.count == 2)
         }
@@ -92,33 +93,37 @@ extension ComputeTests {
     @Test("\"not found\" expires")
     func notFoundExpiry() async throws {
         try await withClients { client, _ in
-            let ttl = Duration.milliseconds(20)
-            #expect(try await client.getOrCompute("k", notFoundTTL: ttl) { nil } == nil)
-            try await until { try await client.getOrCompute("k", notFoundTTL: ttl) { [1] } == [1] }
+            let policy = GrepvineComputePolicy(notFoundTTL: .milliseconds(20))
+            func read(else value: String?) async throws -> String? {
+                try await client.strings.getOrCompute("k", policy: policy) { value }
+            }
+            #expect(try await read(else: nil) == nil)
+            try await until { try await read(else: "v") == "v" }
         }
     }
 
-    @Test("a namespace computes values under its prefix")
-    func namespace() async throws {
+    @Test("a keyspace computes values under its prefix")
+    func prefix() async throws {
         try await withClients { client, _ in
-            let squares = client.namespace("squares", of: Int.self)
+            let squares = client.keyspace("squares:", of: Int.self)
             let value = try await squares.getOrCompute("3") { 9 }
             #expect(value == 9)
-            #expect(try await squares.getOrCompute("3", notFoundTTL: .seconds(60)) { nil } == 9)
-            #expect(try await client.get("squares:3")?.text == "9")
+            let policy = GrepvineComputePolicy(notFoundTTL: .seconds(60))
+            #expect(try await squares.getOrCompute(3, policy: policy) { nil } == 9)
+            #expect(try await client.strings.get("squares:3") == "9")
         }
     }
 
     @Test("a refresh that finds nothing deletes the stale value")
     func refreshFindsNothing() async throws {
         try await withClients { client, _ in
-            try await client.set("k", [1], expiration: .after(.seconds(3000)))
-            let stale = try await client.getOrCompute(
-                "k", expiration: .after(.seconds(600)), staleWhileRevalidate: .seconds(3600),
-                notFoundTTL: .seconds(600)
-            ) { nil }
+            try await client.bytes.set("k", [1], expiration: .after(.seconds(3000)))
+            let policy = GrepvineComputePolicy(
+                expiration: .after(.seconds(600)), staleWhileRevalidate: .seconds(3600),
+                notFoundTTL: .seconds(600))
+            let stale = try await client.bytes.getOrCompute("k", policy: policy) { nil }
             #expect(stale == [1])
-            try await until { try await client.get("k") == nil }
+            try await until { try await client.strings.get("k") == nil }
         }
     }
 }

@@ -1,15 +1,14 @@
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 /// Tags, and calls for many keys.
 extension ComputeTests {
     private func read(_ client: GrepvineClient, _ key: String, _ tags: [String], else value: Int?)
         async throws -> Int?
     {
-        try await client.getOrCompute(key, as: Int.self, notFoundTTL: .seconds(600), tags: tags) {
-            value
-        }
+        let policy = GrepvineComputePolicy(notFoundTTL: .seconds(600), tags: tags)
+        return try await client.keyspace(of: Int.self).getOrCompute(key, policy: policy) { value }
     }
 
     @Test("a tag invalidates its values and \"not found\" results, and no others")
@@ -24,7 +23,7 @@ extension ComputeTests {
             for (key, tags, _) in keys {
                 #expect(try await read(first, key, tags, else: 2) == (key == "c" ? 1 : 2))
             }
-            #expect(try await second.get("a")?.text == "2")
+            #expect(try await second.strings.get("a") == "2")
         }
     }
 
@@ -46,7 +45,8 @@ extension ComputeTests {
             let (old, new) = (Gated("old"), Gated("new"))
             func call(_ work: Gated) -> Task<String, any Error> {
                 Task {
-                    try await first.getOrCompute("k", as: String.self, tags: ["x"], work.compute)
+                    try await first.strings.getOrCompute(
+                        "k", policy: .init(tags: ["x"]), work.compute)
                 }
             }
             let early = call(old)
@@ -58,7 +58,7 @@ extension ComputeTests {
             #expect(try await late.value == "new")
             old.gate.add(())
             #expect(try await early.value == "old")
-            #expect(try await second.get("k", as: String.self) == "new")
+            #expect(try await second.strings.get("k") == "new")
         }
     }
 
@@ -67,7 +67,7 @@ extension ComputeTests {
         try await withClients { first, _ in
             var configuration = first.configuration
             configuration.nearCache = GrepvineNearCacheConfiguration(maxBytes: 1 << 20)
-            try await withClient(configuration) { cached in
+            try await withGrepvineClient(configuration) { cached in
                 try await until {
                     _ = try await read(cached, "k", ["x"], else: 1)
                     return cached.nearCacheStatistics?.hits ?? 0 >= 6
@@ -81,20 +81,20 @@ extension ComputeTests {
     @Test("a batch computes what is missing, unreadable or invalidated in one call")
     func batch() async throws {
         try await withClients { client, _ in
-            let (numbers, calls) = (client.namespace("n", of: Int.self), Journal<[String]>())
+            let (numbers, calls) = (client.keyspace("n:", of: Int.self), Journal<[String]>())
             func read(tags: [String]) async throws -> [GrepvineKey: Int] {
-                try await numbers.getOrCompute(["1", "2", "3", "2", "none"], tags: tags) {
-                    missing in
+                let ids = ["1", "2", "3", "2", "none"]
+                return try await numbers.getOrCompute(ids, policy: .init(tags: tags)) { missing in
                     calls.add(missing)
                     return missing.reduce(into: ["unasked": 0]) { $0[$1] = Int($1) }
                 }
             }
             try await numbers.set("1", 1)
-            try await client.set("n:3", "text")
+            try await client.strings.set("n:3", "text")
             for tags in [[], [], ["x"], ["x"]] {
                 #expect(try await read(tags: tags) == ["1": 1, "2": 2, "3": 3])
             }
-            #expect(try await numbers.getOrCompute("2", tags: ["x"]) { 0 } == 2)
+            #expect(try await numbers.getOrCompute("2", policy: .init(tags: ["x"])) { 0 } == 2)
             try await client.invalidate(tag: "x")
             _ = try await read(tags: ["x"])
             let all = ["1", "2", "3", "none"]
@@ -107,14 +107,14 @@ extension ComputeTests {
     func changedInBatch(milliseconds: Int) async throws {
         try await withClients { first, second in
             let keys = ["deleted", "set", "same"]
-            let values = try await first.getOrCompute(keys, as: Int.self) { missing in
+            let values = try await first.keyspace(of: Int.self).getOrCompute(keys) { missing in
                 try await Task.sleep(for: .milliseconds(milliseconds))
-                try await second.delete("deleted")
-                try await second.set("set", json: 2)
+                try await second.strings.delete("deleted")
+                try await second.strings.set("set", "2")
                 return missing.reduce(into: [:]) { $0[$1] = 1 }
             }
             #expect(values.count == 3)
-            #expect(try await second.get(keys, as: Int.self) == ["set": 2, "same": 1])
+            #expect(try await second.keyspace(of: Int.self).get(keys) == ["set": 2, "same": 1])
         }
     }
 
@@ -123,10 +123,10 @@ extension ComputeTests {
         try await withClients { first, second in
             let (started, gate) = (Journal<Void>(), Journal<Void>())
             var later: Task<[GrepvineKey: Int], any Error>?
-            _ = try await first.getOrCompute(["k"], as: Int.self) { missing in
+            _ = try await first.keyspace(of: Int.self).getOrCompute(["k"]) { missing in
                 try await Task.sleep(for: .milliseconds(600))
                 later = Task {
-                    try await second.getOrCompute(["k"], as: Int.self) { _ in
+                    try await second.keyspace(of: Int.self).getOrCompute(["k"]) { _ in
                         started.add(())
                         await gate.count(1)
                         return [:]
@@ -135,7 +135,7 @@ extension ComputeTests {
                 await started.count(1)
                 return [missing[0]: 1]
             }
-            #expect(try await first.get("k", as: Int.self) == 1)
+            #expect(try await first.keyspace(of: Int.self).get("k") == 1)
             gate.add(())
             _ = try await later?.value
         }
@@ -143,9 +143,12 @@ extension ComputeTests {
 
     @Test("a batch is computed while the cluster is down")
     func batchDuringOutage() async throws {
-        try await withClient(GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])) {
+        try await withGrepvineClient(
+            GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
+        ) {
             client in
-            let values = try await client.getOrCompute(["a"], as: Int.self, tags: ["x"]) {
+            let numbers = client.keyspace(of: Int.self)
+            let values = try await numbers.getOrCompute(["a"], policy: .init(tags: ["x"])) {
                 [$0[0]: 1]
             }
             #expect(values == ["a": 1])

@@ -2,7 +2,7 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 @Suite("Get-or-compute", .timeLimit(.minutes(5)))
 struct ComputeTests {
@@ -24,7 +24,7 @@ struct ComputeTests {
         }
 
         func call(_ client: GrepvineClient) -> Task<String, any Error> {
-            Task { try await client.getOrCompute("k", as: String.self, compute) }
+            Task { try await client.strings.getOrCompute("k", compute) }
         }
     }
 
@@ -40,9 +40,9 @@ struct ComputeTests {
         try await withServer(node) { server in
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             configuration.computeLeaseTTL = .seconds(60)
-            try await withClient(configuration) { second in
+            try await withGrepvineClient(configuration) { second in
                 configuration.computeLeaseTTL = leaseTTL
-                try await withClient(configuration) { try await body($0, second) }
+                try await withGrepvineClient(configuration) { try await body($0, second) }
             }
         }
     }
@@ -62,8 +62,8 @@ struct ComputeTests {
             work.gate.add(())
             for call in calls { #expect(try await call.value == "v") }
             #expect(work.starts.all.count == 1)
-            let entry = try await second.get("k")
-            #expect(entry?.text == "\"v\"" && entry?.contentType == .json && entry?.expiry == nil)
+            let entry = try await second.strings.entry("k")
+            #expect(entry?.value == "v" && entry?.contentType == .text && entry?.expiry == nil)
         }
     }
 
@@ -92,12 +92,12 @@ struct ComputeTests {
             call.cancel()
             try await until { first.flights.callerCount == 0 }
             let late = await thrown {
-                try await first.getOrCompute(
-                    "k", as: String.self, timeout: .seconds(1), Gated("w").compute)
+                try await first.strings.with(timeout: .seconds(1)).getOrCompute(
+                    "k", Gated("w").compute)
             }
             #expect(late?.code == .timedOut)
             work.gate.add(())
-            try await until { try await second.get("k", as: String.self) == "v" }
+            try await until { try await second.strings.get("k") == "v" }
         }
     }
 
@@ -112,7 +112,7 @@ struct ComputeTests {
         ])
         (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
         (configuration.computeTimeout, configuration.hooks) = (.seconds(600), hooks.all)
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             let work = Gated("v")
             let calls = (0..<20).map { _ in work.call(client) }
             try await until { client.flights.callerCount == 20 }
@@ -128,16 +128,16 @@ struct ComputeTests {
     func noFallback() async throws {
         let node = try FakeNode(1)
         defer { node.stop() }
-        node.onHello(.reject(GrepvineFailure(.unauthenticated, "wrong password")))
+        node.onHello(.reject(GrepvineError.notApplied(.unauthenticated, "wrong password")))
         var strict = GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
         strict.computesDuringOutage = false
-        let cases: [(GrepvineClientConfiguration, GrepvineFailure.Code)] = [
+        let cases: [(GrepvineClientConfiguration, GrepvineError.Code)] = [
             (strict, .unreachable), (.untimed(seeds: [node.address]), .unauthenticated),
         ]
         for (configuration, code) in cases {
-            try await withClient(configuration) { client in
-                _ = try? await client.get("k")
-                let failure = await thrown { try await client.getOrCompute("k") { [1] } }
+            try await withGrepvineClient(configuration) { client in
+                _ = try? await client.strings.get("k")
+                let failure = await thrown { try await client.bytes.getOrCompute("k") { [1] } }
                 #expect(failure?.code == code)
             }
         }
@@ -150,14 +150,16 @@ struct ComputeTests {
             let work = Gated("v")
             let calls = (0..<3).map { _ in
                 Task {
-                    try await first.getOrCompute("k") {
+                    try await first.bytes.getOrCompute("k") { () -> [UInt8] in
                         _ = try await work.compute()
                         throw Broken()
                     }
                 }
             }
             try await until { first.flights.callerCount == 3 && !work.starts.all.isEmpty }
-            let other = Task { try await second.getOrCompute("k", timeout: .seconds(50)) { [1] } }
+            let other = Task {
+                try await second.bytes.with(timeout: .seconds(50)).getOrCompute("k") { [1] }
+            }
             work.gate.add(())
             for call in calls { await #expect(throws: Broken.self) { try await call.value } }
             #expect(try await other.value == [1])
@@ -175,7 +177,7 @@ struct ComputeTests {
             await work.cancellations.count(1)
             work.gate.add(())
             #expect(try await call.value == "lost")
-            let value = try await second.getOrCompute("k") { [1] }
+            let value = try await second.bytes.getOrCompute("k") { [1] }
             #expect(value == [1])
         }
     }
@@ -188,11 +190,11 @@ struct ComputeTests {
             let work = Gated("old")
             let call = work.call(first)
             await work.starts.count(1)
-            if change != .delete { try await second.set("k", "new") }
-            if change != .set { try await second.delete("k") }
+            if change != .delete { try await second.strings.set("k", "new") }
+            if change != .set { try await second.strings.delete("k") }
             work.gate.add(())
             #expect(try await call.value == "old")
-            #expect(try await second.get("k")?.text == (change == .set ? "new" : nil))
+            #expect(try await second.strings.get("k") == (change == .set ? "new" : nil))
         }
     }
 
@@ -204,7 +206,7 @@ struct ComputeTests {
             let (old, new, client) = (Gated("old"), Gated("new"), isLocal ? first : second)
             let early = old.call(first)
             await old.starts.count(1)
-            try await second.delete("k")
+            try await second.strings.delete("k")
             let late = new.call(client)
             if waitsForOld {
                 try await until { first.flights.callerCount + second.flights.callerCount == 2 }
@@ -214,7 +216,7 @@ struct ComputeTests {
             #expect(try await late.value == "new")
             old.gate.add(())
             #expect(try await early.value == "old")
-            #expect(try await second.get("k", as: String.self) == "new")
+            #expect(try await second.strings.get("k") == "new")
         }
     }
 
@@ -224,15 +226,14 @@ struct ComputeTests {
             let work = Gated("v")
             let call = work.call(first)
             await work.starts.count(1)
-            let placeholder = try await second.execute(AtomicCommand(.inspect), on: "k", nil)
-                .version
-            try await until {
-                try await second.execute(AtomicCommand(.inspect), on: "k", nil).version
-                    > placeholder
+            func version() async throws -> GrepvineVersion {
+                try await KeyOperations(second).execute(AtomicCommand(.inspect), on: "k").version
             }
+            let placeholder = try await version()
+            try await until { try await version() > placeholder }
             work.gate.add(())
             #expect(try await call.value == "v")
-            #expect(try await second.get("k", as: String.self) == "v")
+            #expect(try await second.strings.get("k") == "v")
         }
     }
 
@@ -240,10 +241,10 @@ struct ComputeTests {
     func timeout() async throws {
         try await withClients { client, _ in
             let late = await thrown {
-                try await client.getOrCompute(
-                    "slow", as: String.self, timeout: .milliseconds(50), Gated("v").compute)
+                try await client.strings.with(timeout: .milliseconds(50)).getOrCompute(
+                    "slow", Gated("v").compute)
             }
-            #expect(late?.code == .timedOut)
+            #expect(late?.code == .timedOut && late?.isDefinite == false)
         }
     }
 
@@ -251,45 +252,49 @@ struct ComputeTests {
     func unstorable() async throws {
         try await withClients { (client, _) throws in
             let large = [UInt8](repeating: 0, count: 10_001)
-            #expect(try await client.getOrCompute("k") { large } == large)
-            #expect(try await client.getOrCompute("k", as: Double.self) { .nan }.isNaN)
-            #expect(try await client.getOrCompute("") { [1] } == [1])
+            #expect(try await client.bytes.getOrCompute("k") { large } == large)
+            #expect(try await client.keyspace(of: Double.self).getOrCompute("k") { .nan }.isNaN)
+            #expect(try await client.bytes.getOrCompute("") { [1] } == [1])
             for expiration in [GrepvineExpiration.keep, .after(.zero)] {
-                #expect(try await client.getOrCompute("k", expiration: expiration) { [1] } == [1])
+                let policy = GrepvineComputePolicy(expiration: expiration)
+                #expect(try await client.bytes.getOrCompute("k", policy: policy) { [1] } == [1])
             }
-            #expect(try await client.get("k") == nil)
+            #expect(try await client.strings.get("k") == nil)
         }
     }
 
     @Test("a value of another type is replaced, but a collection stays")
     func unreadable() async throws {
         try await withClients { client, _ in
-            try await client.set("k", json: "old")
-            #expect(try await client.getOrCompute("k", as: Int.self) { 1 } == 1)
-            #expect(try await client.getOrCompute("k", as: Int.self) { 2 } == 1)
-            try await client.hash(at: "h").set(["f": "v"])
-            #expect(try await client.getOrCompute("h") { [1] } == [1])
-            let batch = try await client.getOrCompute(["h"], as: Int.self) { [$0[0]: 1] }
+            let numbers = client.keyspace(of: Int.self)
+            try await client.strings.set("k", "old")
+            #expect(try await numbers.getOrCompute("k") { 1 } == 1)
+            #expect(try await numbers.getOrCompute("k") { 2 } == 1)
+            try await client.execute(["HSET", "h", "f", "v"])
+            #expect(try await client.bytes.getOrCompute("h") { [1] } == [1])
+            let batch = try await numbers.getOrCompute(["h"]) { [$0[0]: 1] }
             #expect(batch == ["h": 1])
-            #expect(try await client.hash(at: "h").contents() == ["f": "v"])
+            #expect(
+                try await client.execute(["HGETALL", "h"]).elements?.map(\.text) == ["f", "v"])
         }
     }
 
     @Test("more callers of one key than maxInFlight share reads, and see their own writes")
     func sharedReads() async throws {
         try await withSingleNode(maxInFlight: 8) { client in
-            try await client.set("k", json: 0)
+            let numbers = client.keyspace(of: Int.self)
+            try await numbers.set("k", 0)
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for _ in 0..<200 {
                     group.addTask { () throws in
                         for _ in 0..<5 {
-                            #expect(try await client.getOrCompute("k", as: Int.self) { -1 } >= 0)
+                            #expect(try await numbers.getOrCompute("k") { -1 } >= 0)
                         }
                     }
                 }
                 for number in 1...20 {
-                    try await client.set("k", json: number)
-                    #expect(try await client.getOrCompute("k", as: Int.self) { -1 } == number)
+                    try await numbers.set("k", number)
+                    #expect(try await numbers.getOrCompute("k") { -1 } == number)
                 }
                 try await group.waitForAll()
             }

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import Testing
 
 @Suite("Conditional writes and counters", .timeLimit(.minutes(5)))
@@ -7,32 +7,35 @@ struct ConditionalWriteTests {
     @Test("a write happens only if its condition holds, and returns the stored version")
     func conditions() async throws {
         try await withSingleNode { client in
-            #expect(try await client.set("k", "a", if: .present) == nil)
-            let first = try #require(try await client.set("k", "a", if: .absent))
-            #expect(try await client.get("k")?.version == first)
-            #expect(try await client.set("k", "b", if: .absent) == nil)
-            let second = try #require(try await client.set("k", "c", if: .version(first)))
-            #expect(try await client.set("k", "d", if: .version(first)) == nil)
-            #expect(try await client.delete("k", if: .version(first)) == nil)
-            #expect(try await client.get("k")?.text == "c")
-            let deletion = try #require(try await client.delete("k", if: .version(second)))
+            #expect(try await client.strings.set("k", "a", if: .present) == nil)
+            let first = try #require(try await client.strings.set("k", "a", if: .absent)).version
+            #expect(try await client.strings.entry("k")?.version == first)
+            #expect(try await client.strings.set("k", "b", if: .absent) == nil)
+            let second = try #require(try await client.strings.set("k", "c", if: .version(first)))
+                .version
+            #expect(try await client.strings.set("k", "d", if: .version(first)) == nil)
+            #expect(try await client.strings.delete("k", if: .version(first)) == nil)
+            #expect(try await client.strings.get("k") == "c")
+            let deletion = try #require(try await client.strings.delete("k", if: .version(second)))
+                .version
             #expect(first < second && second < deletion)
-            #expect(try await client.get("k", atLeast: deletion) == nil)
-            #expect(try await client.set("k", "e", if: .version(deletion)) == nil)
-            #expect(try await client.set("k", "f", if: .absent) != nil)
+            #expect(try await client.strings.entry("k", atLeast: deletion) == nil)
+            #expect(try await client.strings.set("k", "e", if: .version(deletion)) == nil)
+            #expect(try await client.strings.set("k", "f", if: .absent) != nil)
         }
     }
 
     @Test("a write of an equal value changes the version, and a rejected write does not")
     func equalValue() async throws {
         try await withSingleNode(maxValueSize: 1024) { client in
-            let first = try await client.set("k", "a").version
+            let first = try await client.strings.set("k", "a").version
             let large = [UInt8](repeating: 1, count: 2000)
-            let error = await thrown { try await client.set("k", large, if: .version(first)) }
+            let error = await thrown { try await client.bytes.set("k", large, if: .version(first)) }
             #expect(error?.code == .tooLarge)
-            let second = try #require(try await client.set("k", "a", if: .version(first)))
-            #expect(try await client.set("k", "b", if: .version(first)) == nil)
-            let third = try await client.update("k") { $0?.value }
+            let second = try #require(try await client.strings.set("k", "a", if: .version(first)))
+                .version
+            #expect(try await client.strings.set("k", "b", if: .version(first)) == nil)
+            let third = try await client.strings.update("k") { $0 }.version
             #expect(first < second && second < third)
         }
     }
@@ -44,32 +47,37 @@ struct ConditionalWriteTests {
                 group in
                 for number in 0..<50 {
                     group.addTask {
-                        ("\(number)", try await client.set("k", "\(number)", if: .absent))
+                        (
+                            "\(number)",
+                            try await client.strings.set("k", "\(number)", if: .absent)?.version
+                        )
                     }
                 }
                 return try await group.collected().filter { $0.1 != nil }
             }
-            let entry = try await client.get("k")
-            #expect(winners.map(\.0) == [entry?.text] && winners.map(\.1) == [entry?.version])
+            let entry = try await client.strings.entry("k")
+            #expect(winners.map(\.0) == [entry?.value] && winners.map(\.1) == [entry?.version])
         }
     }
 
     @Test("a conditional write stores the content type and expiry like a plain one")
     func typeAndExpiry() async throws {
         try await withSingleNode { client in
-            let time = GrepvineTime.now + .seconds(1000)
-            _ = try await client.set("k", json: [1], if: .absent, expiration: .at(time))
-            var entry = try await client.get("k")
+            let time = GrepvineTime(Date()) + .seconds(1000)
+            _ = try await client.keyspace(of: [Int].self).set(
+                "k", [1], expiration: .at(time), if: .absent)
+            var entry = try await client.bytes.entry("k")
             #expect(entry?.contentType == .json && entry?.expiry == time)
-            _ = try await client.set("k", "text", if: .present, expiration: .keep)
-            entry = try await client.get("k")
+            _ = try await client.strings.set("k", "text", expiration: .keep, if: .present)
+            entry = try await client.bytes.entry("k")
             #expect(entry?.contentType == .text && entry?.expiry == time)
-            _ = try await client.set("k", Data([1]), if: .present)
-            entry = try await client.get("k")
+            _ = try await client.keyspace(of: Data.self).set("k", Data([1]), if: .present)
+            entry = try await client.bytes.entry("k")
             #expect(entry?.contentType == .bytes && entry?.expiry == nil && entry?.value == [1])
             for past in [GrepvineExpiration.after(.zero), .at(GrepvineTime(milliseconds: -5))] {
-                #expect(try await client.set("old", [1], if: .absent, expiration: past) != nil)
-                #expect(try await client.get("old") == nil)
+                #expect(
+                    try await client.bytes.set("old", [1], expiration: past, if: .absent) != nil)
+                #expect(try await client.strings.get("old") == nil)
             }
         }
     }
@@ -78,15 +86,18 @@ struct ConditionalWriteTests {
     func invalid() async throws {
         try await withSingleNode(maxValueSize: 1024) { client in
             let large = [UInt8](repeating: 1, count: 2000)
-            let error = await thrown { try await client.set("k", large, if: .absent) }
+            let error = await thrown { try await client.bytes.set("k", large, if: .absent) }
             #expect(error?.code == .tooLarge)
             let hash = await thrown {
-                try await client.set("k", "v", if: .absent, contentType: .hash)
+                try await client.keyspace(of: String.self, contentType: .hash).set(
+                    "k", "v", if: .absent)
             }
             #expect(hash?.code == .badRequest)
-            let none = await thrown { try await client.update("k", maxAttempts: -1) { _ in [1] } }
+            let none = await thrown {
+                try await client.bytes.update("k", maxAttempts: -1) { _ in [1] }
+            }
             #expect(none?.code == .badRequest)
-            let entry = try await client.get("k")
+            let entry = try await client.bytes.entry("k")
             #expect(entry == nil)
         }
     }
@@ -94,46 +105,53 @@ struct ConditionalWriteTests {
     @Test("only the increment that creates a counter sets its expiry")
     func counterExpiry() async throws {
         try await withSingleNode { client in
-            #expect(try await client.increment("n", by: 5, expiringAfter: .seconds(100)) == 5)
-            let expiry = try #require(try await client.get("n")?.expiry)
-            #expect(try await client.increment("n", expiringAfter: .seconds(9000)) == 6)
-            #expect(try await client.get("n")?.expiry == expiry)
+            #expect(
+                try await client.strings.increment("n", by: 5, expiringAfter: .seconds(100)) == 5)
+            let expiry = try #require(try await client.strings.entry("n")?.expiry)
+            #expect(try await client.strings.increment("n", expiringAfter: .seconds(9000)) == 6)
+            #expect(try await client.strings.entry("n")?.expiry == expiry)
 
-            try await client.set("word", "one")
+            try await client.strings.set("word", "one")
             let failure = await thrown {
-                try await client.increment("word", expiringAfter: .seconds(100))
+                try await client.strings.increment("word", expiringAfter: .seconds(100))
             }
             #expect(failure?.code == .badRequest)
-            #expect(try await client.ttl("word") == .unlimited)
+            let word = try await client.strings.entry("word")
+            #expect(word?.value == "one" && word?.expiry == nil)
 
             for ttl in [Duration.zero, .microseconds(999), .seconds(Int64.max)] {
-                let failure = await thrown { try await client.increment("m", expiringAfter: ttl) }
+                let failure = await thrown {
+                    try await client.strings.increment("m", expiringAfter: ttl)
+                }
                 #expect(failure?.code == .badRequest)
             }
-            #expect(try await client.get("m") == nil)
+            #expect(try await client.strings.get("m") == nil)
         }
     }
 
     @Test("a typed update stores a missing key as JSON and loses no concurrent change")
     func typedUpdate() async throws {
         try await withSingleNode { client in
-            let version = try await client.update("k", as: [Int].self) { $0 ?? [] }
-            let entry = try await client.get("k")
+            let lists = client.keyspace(of: [Int].self)
+            let version = try await lists.update("k") { $0 ?? [] }.version
+            let entry = try await client.bytes.entry("k")
             #expect(entry?.contentType == .json && entry?.version == version)
             try await withThrowingTaskGroup(of: GrepvineVersion.self) { group in
                 for number in 0..<10 {
                     group.addTask {
-                        try await client.update("k", as: [Int].self) { ($0 ?? []) + [number] }
+                        try await lists.update("k") { ($0 ?? []) + [number] }.version
                     }
                 }
                 let versions = try await group.collected()
                 #expect(Set(versions).count == 10)
             }
-            #expect(try await client.get("k", as: [Int].self)?.sorted() == Array(0..<10))
-            let wrong = await thrown { try await client.update("k", as: String.self) { _ in "" } }
+            #expect(try await lists.get("k")?.sorted() == Array(0..<10))
+            let wrong = await thrown {
+                try await client.keyspace(of: Int.self).update("k") { _ in 0 }
+            }
             #expect(wrong?.code == .badValue)
-            try await client.update("k", as: [Int].self) { _ in nil }
-            #expect(try await client.get("k") == nil)
+            try await lists.update("k") { _ in nil }
+            #expect(try await client.strings.get("k") == nil)
         }
     }
 }

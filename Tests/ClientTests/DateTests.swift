@@ -1,20 +1,20 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import Testing
 
 @Suite("Dates in JSON values")
 struct DateTests {
+    private let configuration = GrepvineClientConfiguration(seeds: [])
+
     private func encode(_ seconds: Double) throws -> String {
         let date = Date(timeIntervalSinceReferenceDate: seconds)
-        let json = try GrepvineClientConfiguration.defaultJSONEncoder().encode(date)
+        let json = try configuration.jsonEncoder().encode(date)
         return try JSONDecoder().decode(String.self, from: json)
     }
 
     private func decode(_ text: String) throws -> Double {
-        try GrepvineClientConfiguration.defaultJSONDecoder().decode(
-            Date.self, from: Data("\"\(text)\"".utf8)
-        )
-        .timeIntervalSinceReferenceDate
+        try configuration.jsonDecoder().decode(Date.self, from: Data("\"\(text)\"".utf8))
+            .timeIntervalSinceReferenceDate
     }
 
     @Test(

@@ -1,7 +1,8 @@
 import Foundation
-import GrepvineClient
 import GrepvineTransport
 import Testing
+
+@testable import Grepvine
 
 @Suite("Descriptions")
 struct DescriptionTests {
@@ -18,10 +19,14 @@ struct DescriptionTests {
         (summary.missing, summary.reasons) = ([Partition(of: "k")], [.deadline])
         let cases: [(Any, String)] = [
             ([GrepvineContentType.json, .chunkedHash], "[json, hash]"),
-            (GrepvineFailure.Code.timedOut, "timed-out"),
-            (GrepvineExpiration.at(GrepvineTime(milliseconds: .max)), "at 9223372036854775807 ms"),
-            (entry, "text, 6 bytes, version \(version), expires 1970-01-01T00:00:01.500Z"),
-            (FakeCluster.receipt, "version \(version), acknowledged by 1 of 1 owner"),
+            (GrepvineError.Code.timedOut, "timed-out"),
+            (GrepvineTime(milliseconds: .max), "9223372036854775807 ms"),
+            (
+                GrepvineEntry("secret", entry),
+                "text, version \(version), expires 1970-01-01T00:00:01.500Z"
+            ),
+            (FakeCluster.receipt, "version \(version), acknowledged by 1 of 1"),
+            (GrepvineReply.array([.string([97]), .integer(3), .null]), #"["a", 3, nil]"#),
             (GrepQuery("a|b", keyPrefix: "logs/"), #"grep "a|b" in "logs/""#),
             (
                 GrepHit(key: "k", version: version, matchingLines: 1, lines: lines),
@@ -34,7 +39,7 @@ struct DescriptionTests {
 
     @Test("a failure has the same text in every form")
     func failure() {
-        let error: any Error = GrepvineFailure(.unavailable, "1 of 3 owners is up")
+        let error: any Error = GrepvineError.notApplied(.unavailable, "1 of 3 owners is up")
         let texts = ["\(error)", String(reflecting: error), error.localizedDescription]
         #expect(Set(texts) == ["unavailable: 1 of 3 owners is up"])
     }
@@ -46,8 +51,9 @@ struct DescriptionTests {
         let client = GrepvineClient(configuration)
         let key = try #require(GrepvineSecretKey(text: String(repeating: "7b", count: 32)))
         let values: [Any] = [
-            configuration, client, client.session(), client.namespace("n", of: Int.self),
-            client.grep(GrepQuery("x")), client.keys(), key,
+            configuration, client, client.strings.with(session: GrepvineSession()),
+            client.keyspace("n:", of: Int.self),
+            client.strings.grep(GrepQuery("x")), client.strings.ids(), key,
         ]
         for value in values {
             var text = "\(value) \(String(reflecting: value))"
@@ -55,6 +61,6 @@ struct DescriptionTests {
             // A dump shows each byte of a secret, here 123, on a line of its own.
             #expect(!text.contains("{{{{") && !text.contains("- 123\n"), "\(type(of: value))")
         }
-        #expect("\(client)".hasSuffix("password of ann"))
+        #expect("\(configuration)".hasSuffix("password of ann"))
     }
 }

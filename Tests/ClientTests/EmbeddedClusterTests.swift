@@ -7,7 +7,7 @@ struct EmbeddedClusterTests {
     private static let keys = (0..<50).map { GrepvineKey("key-\($0)") }
 
     private func fill(_ client: GrepvineClient) async throws {
-        for key in Self.keys { try await client.set(key, "v", consistency: .all) }
+        for key in Self.keys { try await client.strings.with(consistency: .all).set(key, "v") }
     }
 
     @Test("a leave that would lose replicas is refused, and the node keeps running")
@@ -24,7 +24,7 @@ struct EmbeddedClusterTests {
     func blockedLeave() async throws {
         try await withTestCluster(nodes: 4) { cluster in
             try await cluster.stop(3)
-            var failure: GrepvineFailure?
+            var failure: GrepvineError?
             // The first attempts can end before the council has decided.
             while failure?.message.contains("still moving; node-3 is") != true {
                 failure = await thrown {
@@ -58,7 +58,7 @@ struct EmbeddedClusterTests {
             for task in tasks { task.cancel() }
             for task in tasks { try await task.value }
             #expect(try await cluster.client.topology().members.map(\.name) == ["node-0"])
-            #expect(try await cluster.client.get(Self.keys).count == Self.keys.count)
+            #expect(try await cluster.client.strings.get(Self.keys).count == Self.keys.count)
         }
     }
 
@@ -66,7 +66,7 @@ struct EmbeddedClusterTests {
     func redeployment() async throws {
         var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
-        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        configuration.hooks.logger = GrepvineLogger { _ in }
         var instances: [(server: GrepvineServer, task: Task<Void, any Error>)] = []
         defer { for instance in instances { instance.server.stop() } }
         func start(_ number: Int) async throws {
@@ -81,9 +81,9 @@ struct EmbeddedClusterTests {
         try await fill(client)
         let load = Task {
             for count in Int64(1)... {
-                try await client.set("latest", "\(count)")
-                #expect(try await client.increment("count") == count)
-                #expect(try await client.get("latest")?.text == "\(count)")
+                try await client.strings.set("latest", "\(count)")
+                #expect(try await client.strings.increment("count") == count)
+                #expect(try await client.strings.get("latest") == "\(count)")
             }
         }
         defer { load.cancel() }
@@ -95,7 +95,7 @@ struct EmbeddedClusterTests {
         }
         load.cancel()
         await #expect(throws: CancellationError.self) { try await load.value }
-        #expect(try await client.get(Self.keys).count == Self.keys.count)
+        #expect(try await client.strings.get(Self.keys).count == Self.keys.count)
     }
 
     @Test("a node that cannot leave on shutdown logs the reason and stops")
@@ -104,7 +104,7 @@ struct EmbeddedClusterTests {
         var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.shutdown = .leave(timeout: .seconds(600))
-        configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }
+        configuration.hooks.logger = GrepvineLogger { events.add($0) }
         try await withServer(configuration) { _ in }
         #expect(events.all.map(\.name).suffix(2) == ["leave-skipped", "stopped"])
     }
@@ -115,7 +115,7 @@ struct EmbeddedClusterTests {
             try await fill(cluster.client)
             try await cluster.kill(0, 1, 2)
             try await cluster.restart(0, 1, 2)
-            #expect(try await cluster.makeClient().get(Self.keys).count == Self.keys.count)
+            #expect(try await cluster.makeClient().strings.get(Self.keys).count == Self.keys.count)
         }
     }
 
@@ -124,18 +124,18 @@ struct EmbeddedClusterTests {
         try await withTestCluster { cluster in
             try await fill(cluster.client)
             var events = cluster.servers[0].events.makeAsyncIterator()
-            func wait(for liveness: Set<GrepvineMember.Liveness>) async throws {
+            func wait(for liveness: Set<String>) async throws {
                 while true {
                     let event = try #require(try await events.next())
                     guard case .memberChanged(let member) = event else { continue }
                     if member.name == "node-2", liveness.contains(member.liveness) { return }
                 }
             }
-            try await wait(for: [.alive])
+            try await wait(for: ["alive"])
             try await cluster.kill(2)
-            try await wait(for: [.suspect, .dead])
+            try await wait(for: ["suspect", "dead"])
             try await cluster.restart(2)
-            try await wait(for: [.alive])
+            try await wait(for: ["alive"])
             #expect(try await cluster.servers[2].metrics().keys == Self.keys.count)
             #expect(await thrown { try await cluster.stop(3) }?.code == .badRequest)
         }

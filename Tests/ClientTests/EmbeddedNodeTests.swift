@@ -1,7 +1,8 @@
-import GrepvineClient
 import GrepvineServer
 import GrepvineTransport
 import Testing
+
+@testable import Grepvine
 
 @Suite("Embedded node", .timeLimit(.minutes(5)))
 struct EmbeddedNodeTests {
@@ -11,7 +12,7 @@ struct EmbeddedNodeTests {
         configuration.port = 0
         configuration.respPort = nil
         configuration.httpPort = nil
-        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        configuration.hooks.logger = GrepvineLogger { _ in }
         return configuration
     }
 
@@ -21,15 +22,17 @@ struct EmbeddedNodeTests {
         let text = try await withServer(Self.configuration) { server in
             #expect(server.isReady)
             address = server.address
-            return try await withClient(.untimed(seeds: [server.address])) { client in
-                try await client.set("k", "v")
-                return try await client.get("k")?.text
+            return try await withGrepvineClient(.untimed(seeds: [server.address])) { client in
+                try await client.strings.set("k", "v")
+                return try await client.strings.get("k")
             }
         }
         #expect(text == "v")
         let gone = GrepvineClientConfiguration.untimed(seeds: [try #require(address)])
-        try await withClient(gone) { client in
-            let failure = await thrown { try await client.get("k", timeout: .milliseconds(200)) }
+        try await withGrepvineClient(gone) { client in
+            let failure = await thrown {
+                try await client.strings.with(timeout: .milliseconds(200)).get("k")
+            }
             #expect(failure != nil)
         }
     }
@@ -38,7 +41,7 @@ struct EmbeddedNodeTests {
     func cancelled() async throws {
         let events = Journal<GrepvineLogEvent>()
         var configuration = Self.configuration
-        configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }
+        configuration.hooks.logger = GrepvineLogger { events.add($0) }
         let server = try GrepvineServer(configuration)
         let running = Task { try await server.run() }
         try await server.whenReady()
@@ -69,15 +72,15 @@ struct EmbeddedNodeTests {
         try await withServer(Self.configuration) { server in
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             configuration.maxInFlight = 16
-            try await withClient(configuration) { client in
+            try await withGrepvineClient(configuration) { client in
                 let keys = (0..<100).map { GrepvineKey("key-\($0)") }
-                for key in keys[..<60] { try await client.set(key, "\(key)") }
-                let entries = try await client.get(keys + keys)
-                #expect(entries.count == 60)
-                #expect(entries.allSatisfy { $0.value.text == "\($0.key)" })
-                let none = try await client.get([GrepvineKey]())
+                for key in keys[..<60] { try await client.strings.set(key, "\(key)") }
+                let values = try await client.strings.get(keys + keys)
+                #expect(values.count == 60)
+                #expect(values.allSatisfy { $0.value == "\($0.key)" })
+                let none = try await client.strings.get([GrepvineKey]())
                 #expect(none.isEmpty)
-                let empty = await thrown { try await client.get(["key-1", ""]) }
+                let empty = await thrown { try await client.strings.get(["key-1", ""]) }
                 #expect(empty?.code == .badRequest)
             }
         }
@@ -86,21 +89,22 @@ struct EmbeddedNodeTests {
     @Test("interpolations, strings and substrings name the same key in every call")
     func stringKeys() async throws {
         try await withServer(Self.configuration) { server in
-            try await withClient(.untimed(seeds: [server.address])) { client in
+            try await withGrepvineClient(.untimed(seeds: [server.address])) { client in
                 let id = 7
                 let name = "user:\(id)"
-                let session = client.session()
-                try await client.set(name, json: 1)
-                try await client.increment(name.dropFirst(0))
-                try await client.update(name) { ($0?.value ?? []) + Array("0".utf8) }
-                try await client.expire(name, after: .seconds(100))
-                try await client.persist(name)
-                #expect(try await client.ttl(name) == .unlimited)
-                #expect(try await client.get("user:\(id)", as: Int.self) == 20)
-                #expect(try await client.get("user:\(id)")?.text == "20")
-                #expect(try await client.get([name])["user:\(id)"]?.text == "20")
+                let session = client.strings.with(session: GrepvineSession())
+                try await client.keyspace(of: Int.self).set(name, 1)
+                try await client.strings.increment(name.dropFirst(0))
+                try await client.strings.update(name) { ($0 ?? "") + "0" }
+                try await client.strings.setExpiration(of: name, to: .after(.seconds(100)))
+                #expect(try await client.strings.timeToLive(of: name) != nil)
+                try await client.strings.setExpiration(of: name, to: .never)
+                #expect(try await client.strings.timeToLive(of: name) == nil)
+                #expect(try await client.keyspace(of: Int.self).get("user:\(id)") == 20)
+                #expect(try await client.strings.get("user:\(id)") == "20")
+                #expect(try await client.strings.get([name])["user:\(id)"] == "20")
                 try await session.set(name, "v")
-                #expect(try await session.get(name)?.text == "v")
+                #expect(try await session.get(name) == "v")
                 try await session.delete(name)
                 let leased = try await client.withLease(name, ttl: .seconds(3600)) { $0.name }
                 #expect(leased == GrepvineKey("user:7"))
@@ -111,11 +115,12 @@ struct EmbeddedNodeTests {
     @Test("update keeps the content type and the TTL")
     func updateKeepsType() async throws {
         try await withServer(Self.configuration) { server in
-            try await withClient(.untimed(seeds: [server.address])) { client in
-                try await client.set("k", json: [1, 2], expiration: .after(.seconds(100)))
-                try await client.update("k") { _ in Array("[]".utf8) }
-                let entry = try #require(try await client.get("k"))
-                #expect(entry.text == "[]" && entry.contentType == .json && entry.expiry != nil)
+            try await withGrepvineClient(.untimed(seeds: [server.address])) { client in
+                try await client.keyspace(of: [Int].self).set(
+                    "k", [1, 2], expiration: .after(.seconds(100)))
+                try await client.bytes.update("k") { _ in Array("[]".utf8) }
+                let entry = try #require(try await client.strings.entry("k"))
+                #expect(entry.value == "[]" && entry.contentType == .json && entry.expiry != nil)
             }
         }
     }
@@ -125,11 +130,11 @@ struct EmbeddedNodeTests {
         try await withServer(Self.configuration) { server in
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             (configuration.maxInFlight, configuration.timeout) = (8, .seconds(60))
-            try await withClient(configuration) { client in
+            try await withGrepvineClient(configuration) { client in
                 let keys = (0..<20).map { GrepvineKey("key-\($0)") }
-                for key in keys { try await client.set(key, "v") }
+                for key in keys { try await client.strings.set(key, "v") }
                 try await withThrowingTaskGroup { group in
-                    for _ in 0..<20 { group.addTask { try await client.get(keys).count } }
+                    for _ in 0..<20 { group.addTask { try await client.strings.get(keys).count } }
                     for try await count in group { #expect(count == keys.count) }
                 }
             }

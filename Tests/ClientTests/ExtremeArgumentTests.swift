@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import TestSupport
 import Testing
 
@@ -20,16 +20,19 @@ struct ExtremeArgumentTests {
             { $0.contextAfter = count }, { $0.maxBytes = count }, { $0.maxReplyBytes = count },
         ]
         try await withSingleNode(maxInFlight: .max) { client in
-            try await client.session(maxKeys: count).set("k", "x\na\ny")
+            try await client.strings.with(session: GrepvineSession(maxKeys: count)).set(
+                "k", "x\na\ny")
             for change in changes {
                 var query = GrepQuery("a")
                 change(&query)
-                let searched = await thrown { try await client.grep(query).collected() }
-                let followed = await thrown { for try await _ in client.follow(query) { break } }
+                let searched = await thrown { try await client.strings.grep(query).collected() }
+                let followed = await thrown {
+                    for try await _ in client.strings.follow(query) { break }
+                }
                 #expect(
                     count > 0 || (searched?.code == .badRequest && followed?.code == .badRequest))
             }
-            #expect(try await client.get(["k"]).count == 1)
+            #expect(try await client.strings.get(["k"]).count == 1)
         }
     }
 
@@ -37,28 +40,33 @@ struct ExtremeArgumentTests {
     func calls(_ index: Int) async throws {
         let time = Self.durations[index]
         try await withSingleNode { client in
-            for expiration in [GrepvineExpiration.after(time), .at(.now + time)] {
-                _ = try? await client.set("a", "\(expiration)", expiration: expiration)
-                _ = try? await client.set("a", "v", expiration: expiration, consistency: .one)
-                _ = try? await client.set("a", "v", if: .present, expiration: expiration)
-                _ = try? await client.ttl("a").description
-                _ = try? await client.getOrCompute(
-                    "b", expiration: expiration, staleWhileRevalidate: time, notFoundTTL: time
-                ) { [1] }
+            for expiration in [GrepvineExpiration.after(time), .at(GrepvineTime(Date()) + time)] {
+                _ = try? await client.strings.set("a", "\(expiration)", expiration: expiration)
+                _ = try? await client.strings.with(consistency: .one).set(
+                    "a", "v", expiration: expiration)
+                _ = try? await client.strings.set("a", "v", expiration: expiration, if: .present)
+                _ = try? await client.strings.timeToLive(of: "a")
+                let policy = GrepvineComputePolicy(
+                    expiration: expiration, staleWhileRevalidate: time, notFoundTTL: time)
+                _ = try? await client.bytes.getOrCompute("b", policy: policy) { () -> [UInt8]? in
+                    [1]
+                }
             }
-            _ = try? await client.expire("a", after: time)
-            _ = try? await client.get("a", timeout: time)
-            _ = try? await client.get(["a", "b"], timeout: time)
-            _ = try? await client.increment("c", by: .min, expiringAfter: time)
-            _ = try? await client.getOrCompute("d", timeout: time) { [1] }
+            _ = try? await client.strings.setExpiration(of: "a", to: .after(time))
+            _ = try? await client.strings.with(timeout: time).get("a")
+            _ = try? await client.strings.with(timeout: time).get(["a", "b"])
+            _ = try? await client.strings.increment("c", by: .min, expiringAfter: time)
+            _ = try? await client.bytes.with(timeout: time).getOrCompute("d") { [1] }
             _ = try? await client.withLease("e", ttl: time, acquireTimeout: time) { _ in
-                try await client.get("e")
+                try await client.strings.get("e")
             }
             var query = GrepQuery("v")
             query.filter.newerThan = time
-            _ = try? await client.grep(query, timeout: time).collected()
-            _ = await thrown { for try await _ in client.follow(query, retryFor: time) { break } }
-            try await client.set("f", "v")
+            _ = try? await client.strings.with(timeout: time).grep(query).collected()
+            _ = await thrown {
+                for try await _ in client.strings.follow(query, retryFor: time) { break }
+            }
+            try await client.strings.set("f", "v")
         }
     }
 
@@ -67,7 +75,7 @@ struct ExtremeArgumentTests {
         let time = Self.durations[index]
         let changes: [(inout GrepvineClientConfiguration) -> Void] = [
             { $0.timeout = time }, { $0.computeTimeout = time }, { $0.computeLeaseTTL = time },
-            { $0.connectTimeout = time }, { ($0.minBackoff, $0.maxBackoff) = (time, time) },
+            { $0.connectTimeout = time }, { $0.reconnectDelay = time...time },
             { $0.nearCache = .init(maxStaleness: time) },
             { $0.nearCache = .init(maxBytes: time > .zero ? .max : .min) },
         ]
@@ -77,7 +85,9 @@ struct ExtremeArgumentTests {
                 var configuration = GrepvineClientConfiguration(seeds: seeds)
                 change(&configuration)
                 let failure = await thrown {
-                    try await withClient(configuration) { try await $0.getOrCompute("k") { [1] } }
+                    try await withGrepvineClient(configuration) {
+                        try await $0.bytes.getOrCompute("k") { [1] }
+                    }
                 }
                 #expect(failure == nil || failure?.code == .badConfiguration)
             }

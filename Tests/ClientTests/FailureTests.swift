@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -9,7 +9,7 @@ struct FailureTests {
     /// time out before it is sent.
     private func failureOnceSent(
         by client: GrepvineClient, to node: FakeNode, _ call: () async throws -> Void
-    ) async throws -> GrepvineFailure? {
+    ) async throws -> GrepvineError? {
         while true {
             let failure = await thrown(call)
             // The node reads a connection's requests in order.
@@ -23,9 +23,11 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
-            let failure = await thrown { try await client.get("k", timeout: .seconds(1)) }
+            let failure = await thrown {
+                try await client.strings.with(timeout: .seconds(1)).get("k")
+            }
             #expect(failure?.code == .timedOut)
             #expect(failure?.isDefinite == true)
             #expect(failure?.message.contains("1.0 seconds") == true)
@@ -38,10 +40,10 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
             let failure = try await failureOnceSent(by: client, to: cluster.nodes[0]) {
-                _ = try await client.delete("k", timeout: .seconds(1))
+                _ = try await client.strings.with(timeout: .seconds(1)).delete("k")
             }
             #expect(failure?.code == .timedOut)
             #expect(failure?.isDefinite == false)
@@ -52,8 +54,8 @@ struct FailureTests {
     func deadlineOnTheWire() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            try await client.set("k", "v", timeout: .seconds(20))
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            try await client.strings.with(timeout: .seconds(20)).set("k", "v")
         }
         let deadline = cluster.nodes[0].data[0].header.deadline
         #expect((10_000...19_950).contains(deadline))
@@ -64,16 +66,16 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
             _ = try await failureOnceSent(by: client, to: cluster.nodes[0]) {
-                _ = try await client.get("slow", timeout: .seconds(1))
+                _ = try await client.strings.with(timeout: .seconds(1)).get("slow")
             }
-            async let quick = client.get("quick")
+            async let quick = client.strings.get("quick")
             let exchanges = await cluster.nodes[0].data(2)
             cluster.nodes[0].reply(exchanges[0], .entry(FakeCluster.entry("slow")))
             cluster.nodes[0].reply(exchanges[1], .entry(FakeCluster.entry("quick")))
-            let text = try await quick?.text
+            let text = try await quick
             #expect(text == "quick")
         }
         #expect(cluster.nodes[0].hellos.all.count == 1)
@@ -84,16 +86,18 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let doomed = Task { await throwsCancellation { try await client.set("doomed", "v") } }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let doomed = Task {
+                await throwsCancellation { try await client.strings.set("doomed", "v") }
+            }
             let first = await cluster.nodes[0].data(1)
-            async let other = client.get("other")
+            async let other = client.strings.get("other")
             let all = await cluster.nodes[0].data(2)
             doomed.cancel()
             #expect(await doomed.value)
             cluster.nodes[0].reply(first[0], .written(FakeCluster.receipt))
             cluster.nodes[0].reply(all[1], .entry(FakeCluster.entry("alive")))
-            let text = try await other?.text
+            let text = try await other
             #expect(text == "alive")
         }
         #expect(cluster.nodes[0].hellos.all.count == 1)
@@ -103,14 +107,14 @@ struct FailureTests {
     func cancelledBefore() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            try await client.set("k", "v")
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            try await client.strings.set("k", "v")
             let task = Task {
                 withUnsafeCurrentTask { $0?.cancel() }
-                return await throwsCancellation { try await client.set("never", "v") }
+                return await throwsCancellation { try await client.strings.set("never", "v") }
             }
             #expect(await task.value)
-            try await client.set("k", "w")
+            try await client.strings.set("k", "w")
         }
         #expect(cluster.nodes[0].data.count == 2)
     }
@@ -120,11 +124,11 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             async let texts = withThrowingTaskGroup(of: Bool.self) { group in
                 for index in 0..<20 {
                     group.addTask {
-                        try await client.get(GrepvineKey("\(index)"))?.text == "\(index)"
+                        try await client.strings.get(GrepvineKey("\(index)")) == "\(index)"
                     }
                 }
                 return try await group.reduce(into: []) { $0.append($1) }
@@ -143,8 +147,8 @@ struct FailureTests {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            async let failed = thrown { try await client.set(cluster.key(ownedBy: 0), "v") }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            async let failed = thrown { try await client.strings.set(cluster.key(ownedBy: 0), "v") }
             await cluster.nodes[0].data(1)
             cluster.nodes[0].closeConnections()
             let failure = await failed
@@ -160,8 +164,8 @@ struct FailureTests {
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1, replicas: 2)
         cluster.nodes[0].onRequest { $0.isTopology ? .reply(.topology(topology)) : .close }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let text = try await client.get(cluster.key(ownedBy: 0))?.text
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let text = try await client.strings.get(cluster.key(ownedBy: 0))
             #expect(text == "n2")
         }
     }
@@ -170,11 +174,11 @@ struct FailureTests {
     func reconnects() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            try await client.set("k", "v")
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            try await client.strings.set("k", "v")
             cluster.nodes[0].closeConnections()
             await cluster.nodes[0].closed.count(1)
-            let text = try await client.get("k")?.text
+            let text = try await client.strings.get("k")
             #expect(text == "n1")
         }
         #expect(cluster.nodes[0].hellos.all.count == 2)
@@ -184,14 +188,14 @@ struct FailureTests {
     func failureFromNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let nodeFailure = GrepvineFailure(
+        let nodeFailure = GrepvineError(
             .timedOut, "1 of 2 acks", isDefinite: false, version: FakeCluster.version, epoch: 1)
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest {
             .reply($0.isTopology ? .topology(topology) : .failure(nodeFailure))
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let failure = await thrown { try await client.set("k", "v") }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let failure = await thrown { try await client.strings.set("k", "v") }
             #expect(failure == nodeFailure)
         }
     }
@@ -202,10 +206,10 @@ struct FailureTests {
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest { .reply($0.isTopology ? .topology(topology) : .members([])) }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let read = await thrown { try await client.get("k") }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let read = await thrown { try await client.strings.get("k") }
             #expect(read?.code == .badResponse)
-            let write = await thrown { try await client.set("k", "v") }
+            let write = await thrown { try await client.strings.set("k", "v") }
             #expect(write?.isDefinite == false)
         }
     }

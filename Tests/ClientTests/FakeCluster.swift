@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 
 /// A set of scripted nodes that share one topology.
@@ -70,15 +70,15 @@ struct FakeCluster {
             .repair, .chaos, .health, .changes, .changesNext, .changesCancel, .statistics,
             .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord,
             .commands, .subscription:
-            .failure(GrepvineFailure(.badRequest, "not here"))
+            .failure(GrepvineError.notApplied(.badRequest, "not here"))
         }
     }
 
     static let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 77), origin: 7)
     static let receipt = GrepvineWriteReceipt(version: version, acks: 1, owners: 1)
 
-    static func entry(_ text: String) -> GrepvineEntry {
-        GrepvineEntry(
+    static func entry(_ text: String) -> StoredEntry {
+        StoredEntry(
             value: Array(text.utf8), contentType: .text, version: version, expiry: nil,
             mayBeStale: false)
     }
@@ -131,13 +131,13 @@ extension FakeNode {
     }
 }
 
-/// Returns the `GrepvineFailure` that `body` throws, or nil if it throws none.
-func thrown<Value>(_ body: () async throws -> Value) async -> GrepvineFailure? {
+/// Returns the `GrepvineError` that `body` throws, or nil if it throws none.
+func thrown<Value>(_ body: () async throws -> Value) async -> GrepvineError? {
     do {
         _ = try await body()
         return nil
     } catch {
-        return error as? GrepvineFailure
+        return error as? GrepvineError
     }
 }
 

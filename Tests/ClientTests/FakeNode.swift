@@ -49,7 +49,7 @@ final class FakeNode: @unchecked Sendable {
     enum HandshakeBehaviour {
         case welcome(
             version: UInt16 = ProtocolVersion.supported.upperBound, keepsAllInMemory: Bool = false)
-        case reject(GrepvineFailure)
+        case reject(GrepvineError)
         case raw([UInt8])
         case noReply
     }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -8,8 +8,8 @@ extension FanOutTests {
     func recovering() async throws {
         try await withOwners { client, cluster in
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .read(.absent(isRecovering: true)) }
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            #expect(entry?.text == "purple" || coordinatedRequests(cluster).count == 1)
+            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            #expect(entry?.value == "purple" || coordinatedRequests(cluster).count == 1)
             #expect(entry != nil)
         }
     }
@@ -26,8 +26,8 @@ extension FanOutTests {
                 reply.isRecovering = true
                 return .read(reply)
             }
-            let entry = try await client.get(Self.key, consistency: .one)
-            #expect(entry?.text != "deleted")
+            let entry = try await client.strings.with(consistency: .one).entry(Self.key)
+            #expect(entry?.value != "deleted")
         }
     }
 
@@ -45,10 +45,10 @@ extension FanOutTests {
             node.onRequest(FakeCluster.script(node, topology))
             node.onOwnerFrame(Self.owner(10, "purple"))
         }
-        try await withClient(.untimed(seeds: [cluster.seeds[1]])) { client in
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[1]])) { client in
             for seed in cluster.seeds[1...] { _ = try await client.settings(of: seed) }
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            #expect(entry?.text == "n2")
+            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            #expect(entry?.value == "n2")
         }
     }
 
@@ -57,11 +57,11 @@ extension FanOutTests {
         try await withOwners(hedges: true) { client, cluster in
             let owners = ownersInOrder(cluster)
             owners[0].onOwnerFrame { _ in .noReply }
-            let entry = try await client.get(Self.key, consistency: .quorum)
+            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.version == Self.version(10))
             #expect(frames(owners[2]).map(\.body) == [.read(Self.key, wantsValue: true)])
             owners[0].onOwnerFrame(Self.owner(10, "purple"))
-            _ = try await client.get(Self.key, consistency: .quorum)
+            _ = try await client.strings.with(consistency: .quorum).get(Self.key)
             // An owner that had been marked unresponsive would be queried last.
             await owners[0].ownerFrames.first { all in
                 all.count { $0.body == .read(Self.key, wantsValue: true) } >= 2
@@ -75,13 +75,13 @@ extension FanOutTests {
     func one() async throws {
         try await withOwners { client, cluster in
             let owners = ownersInOrder(cluster)
-            let entry = try await client.get(Self.key, consistency: .one)
-            #expect(entry?.text == "purple" && entry?.mayBeStale == true)
+            let entry = try await client.strings.with(consistency: .one).entry(Self.key)
+            #expect(entry?.value == "purple" && entry?.mayBeStale == true)
             #expect(cluster.nodes.map { frames($0).count }.reduce(0, +) == 1)
             owners[2].onOwnerFrame(Self.owner(12, "ripe"))
-            let newer = try await client.get(
-                Self.key, consistency: .one, atLeast: Self.version(11))
-            #expect(newer?.text == "ripe")
+            let newer = try await client.strings.with(consistency: .one).entry(
+                Self.key, atLeast: Self.version(11))
+            #expect(newer?.value == "ripe")
             #expect(coordinatedRequests(cluster).isEmpty)
         }
     }
@@ -90,32 +90,34 @@ extension FanOutTests {
     func session() async throws {
         try await withOwners { client, cluster in
             let owners = ownersInOrder(cluster)
-            let session = client.session()
+            let session = client.strings.with(session: GrepvineSession())
             owners[0].onOwnerFrame(Self.owner(12, "ripe"))
-            #expect(try await session.get(Self.key)?.text == "ripe")
+            #expect(try await session.get(Self.key) == "ripe")
             owners[0].onOwnerFrame(Self.owner(10, "purple"))
             owners[1].onOwnerFrame(Self.owner(12, "ripe"))
-            #expect(try await session.get(Self.key)?.text == "ripe")
+            #expect(try await session.get(Self.key) == "ripe")
             // The owners return only versions older than the session's own write.
-            let written = try await session.set(Self.key, "mine", consistency: .quorum)
+            let written = try await session.with(consistency: .quorum).set(Self.key, "mine")
             for node in cluster.nodes {
-                node.onRequest { _ in .reply(.failure(GrepvineFailure(.stale, "nobody has it"))) }
+                node.onRequest { _ in
+                    .reply(.failure(GrepvineError.notApplied(.stale, "nobody has it")))
+                }
             }
             let failure = await thrown { try await session.get(Self.key) }
             #expect(failure?.code == .stale)
             #expect(
                 coordinatedRequests(cluster).last == .get(Self.key, .one, atLeast: written.version))
-            #expect(try await client.get(Self.key, consistency: .one)?.text == "purple")
+            #expect(try await client.strings.with(consistency: .one).get(Self.key) == "purple")
         }
     }
 
     @Test("default-level calls, writes at ONE and keep-TTL writes use a coordinator node")
     func nodeCoordinatedCalls() async throws {
         try await withOwners { client, cluster in
-            _ = try await client.get(Self.key)
-            try await client.set(Self.key, [1], consistency: .one)
-            try await client.set(Self.key, [1], expiration: .keep, consistency: .quorum)
-            try await client.set(Self.key, [1])
+            _ = try await client.strings.get(Self.key)
+            try await client.bytes.with(consistency: .one).set(Self.key, [1])
+            try await client.bytes.with(consistency: .quorum).set(Self.key, [1], expiration: .keep)
+            try await client.bytes.set(Self.key, [1])
             #expect(coordinatedRequests(cluster).count == 4)
             for node in cluster.nodes { #expect(frames(node).isEmpty) }
         }
@@ -125,10 +127,10 @@ extension FanOutTests {
     func proxy() async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
-        try await withClient(.untimed(proxy: cluster.seeds[1])) { client in
+        try await withGrepvineClient(.untimed(proxy: cluster.seeds[1])) { client in
             for _ in 0..<5 {
-                _ = try await client.get(Self.key, consistency: .quorum)
-                try await client.set(Self.key, [1], consistency: .quorum)
+                _ = try await client.strings.with(consistency: .quorum).get(Self.key)
+                try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             }
         }
         #expect(cluster.nodes.map { $0.dataRequests.count } == [0, 10, 0])

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -42,10 +42,11 @@ struct FanOutTests {
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.hedgesReads, configuration.ownerTimeout) = (hedges, ownerTimeout)
         configuration.maxInFlight = maxInFlight
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             // Connect to the owners, which allows the client to coordinate.
             for owner in 0..<3 {
-                _ = try await client.get(cluster.key(ownedBy: owner), consistency: .quorum)
+                _ = try await client.strings.with(consistency: .quorum).get(
+                    cluster.key(ownedBy: owner))
             }
             for node in cluster.nodes { await node.hellos.count(1) }
             // A connection is usable once its welcome is read, which precedes any reply.
@@ -81,8 +82,8 @@ struct FanOutTests {
     @Test("a read of agreeing owners sends one frame to each owner that the level requires")
     func read() async throws {
         try await withOwners { client, cluster in
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            #expect(entry?.text == "purple")
+            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            #expect(entry?.value == "purple")
             #expect(entry?.version == Self.version(10))
             #expect(entry?.mayBeStale == false)
             let owners = ownersInOrder(cluster)
@@ -96,15 +97,15 @@ struct FanOutTests {
     @Test("a write sends the same record to every owner and reports the actual acks (W1)")
     func write() async throws {
         try await withOwners { client, cluster in
-            let receipt = try await client.set(
-                Self.key, [1, 2], contentType: .json, consistency: .all)
+            let documents = client.keyspace(of: [UInt8].self, contentType: .json)
+            let receipt = try await documents.with(consistency: .all).set(Self.key, [1, 2])
             #expect(receipt.acks == 3 && receipt.owners == 3 && receipt.existed)
             let expected = Record(
                 key: Self.key, version: receipt.version, contentType: .json, value: [1, 2])
             for node in cluster.nodes {
                 #expect(frames(node).map(\.body) == [.write(expected)])
             }
-            let next = try await client.set(Self.key, [3], consistency: .quorum)
+            let next = try await client.bytes.with(consistency: .quorum).set(Self.key, [3])
             #expect(next.version > receipt.version)
             #expect(next.acks == 2)
             #expect(coordinatedRequests(cluster).isEmpty)
@@ -121,11 +122,11 @@ struct FanOutTests {
             for node in ownersInOrder(cluster).dropFirst() {
                 node.onOwnerFrame { _ in .write(reply) }
             }
-            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt == FakeCluster.receipt)
             guard case .set(_, _, _, _, _, let retried)? = coordinatedRequests(cluster).first,
                 case .write(let attempt)? = frames(ownersInOrder(cluster)[0]).first?.body
-            else { throw GrepvineFailure(.badResponse, "the write was not retried") }
+            else { throw GrepvineError.notApplied(.badResponse, "the write was not retried") }
             #expect(retried == attempt.version)
         }
     }
@@ -138,7 +139,7 @@ struct FanOutTests {
             let sizes = { cluster.nodes.flatMap(\.batches.all) }
             // Repeat, because scheduling determines how many calls one loop iteration batches.
             while sizes().max() ?? 0 < 2 {
-                _ = try await client.get(keys, consistency: .quorum)
+                _ = try await client.strings.with(consistency: .quorum).get(keys)
             }
             #expect(sizes().max() ?? 0 <= ClientRequestBatcher.maxItems)
         }
@@ -147,7 +148,9 @@ struct FanOutTests {
     @Test("reads rotate the value request among owners that keep all values in memory")
     func rotation() async throws {
         try await withOwners(greeting: .welcome(keepsAllInMemory: true)) { client, cluster in
-            for _ in 0..<3 * 256 { _ = try await client.get(Self.key, consistency: .all) }
+            for _ in 0..<3 * 256 {
+                _ = try await client.strings.with(consistency: .all).get(Self.key)
+            }
             for node in cluster.nodes {
                 #expect(frames(node).count { $0.body == .read(Self.key, wantsValue: true) } == 256)
             }
@@ -158,8 +161,8 @@ struct FanOutTests {
     func mismatch() async throws {
         try await withOwners { client, cluster in
             ownersInOrder(cluster)[1].onOwnerFrame(Self.owner(11, "green"))
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            #expect(entry?.text.map { ["n1", "n2", "n3"].contains($0) } == true)
+            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            #expect(["n1", "n2", "n3"].contains(entry?.value))
             #expect(coordinatedRequests(cluster) == [.get(Self.key, .quorum)])
         }
     }
@@ -170,7 +173,7 @@ struct FanOutTests {
             for node in ownersInOrder(cluster).dropFirst() {
                 node.onOwnerFrame { _ in .write(.superseded(Self.version(.max >> 1))) }
             }
-            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt == FakeCluster.receipt)
             #expect(coordinatedRequests(cluster).count == 1)
             guard case .write(let attempt)? = frames(ownersInOrder(cluster)[0]).first?.body else {
@@ -193,10 +196,11 @@ struct FanOutTests {
                     guard case .set(_, _, _, _, _, _?) = exchange.request else {
                         return .reply(.written(FakeCluster.receipt))
                     }
-                    return .reply(.failure(GrepvineFailure(.conflict, "it never took effect")))
+                    return .reply(
+                        .failure(GrepvineError.notApplied(.conflict, "it never took effect")))
                 }
             }
-            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt == FakeCluster.receipt)
             #expect(coordinatedRequests(cluster).count == 2)
         }
@@ -209,10 +213,12 @@ struct FanOutTests {
                 node.onOwnerFrame { _ in .write(.overloaded) }
             }
             for node in cluster.nodes {
-                node.onRequest { _ in .reply(.failure(GrepvineFailure(.unavailable, "too few"))) }
+                node.onRequest { _ in
+                    .reply(.failure(GrepvineError.notApplied(.unavailable, "too few")))
+                }
             }
             let failure = await thrown {
-                try await client.set(Self.key, [1], consistency: .quorum)
+                try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             }
             #expect(failure?.code == .unavailable)
             #expect(failure?.isDefinite == false)
@@ -224,10 +230,12 @@ struct FanOutTests {
         try await withOwners { client, cluster in
             for node in cluster.nodes {
                 node.onOwnerFrame { _ in .write(.refused(.tooLarge)) }
-                node.onRequest { _ in .reply(.failure(GrepvineFailure(.tooLarge, "9 bytes"))) }
+                node.onRequest { _ in
+                    .reply(.failure(GrepvineError.notApplied(.tooLarge, "9 bytes")))
+                }
             }
             let failure = await thrown {
-                try await client.set(Self.key, [1], consistency: .quorum)
+                try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             }
             #expect(failure?.code == .tooLarge)
             #expect(failure?.isDefinite == true)
@@ -239,9 +247,9 @@ struct FanOutTests {
     func silent(_ index: Int) async throws {
         try await withOwners(hedges: true) { client, cluster in
             ownersInOrder(cluster)[index].onOwnerFrame { _ in .noReply }
-            let entry = try await client.get(Self.key, consistency: .quorum)
+            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.version == Self.version(10))
-            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt.acks == 2)
             #expect(coordinatedRequests(cluster).isEmpty)
         }
@@ -252,7 +260,7 @@ struct FanOutTests {
         try await withOwners(ownerTimeout: .seconds(1)) { client, cluster in
             let owners = ownersInOrder(cluster)
             owners[2].onOwnerFrame { _ in .noReply }
-            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             let reported = await owners[0].missed.count(1)
             let expected = MissedWriteMessage(
                 owner: owners[2].id, version: receipt.version, key: Self.key)
@@ -262,7 +270,7 @@ struct FanOutTests {
             owners[2].onOwnerFrame(Self.owner(10, "purple"))
             // The client coordinates writes again once the unresponsive owner has answered.
             _ = try await client.settings(of: owners[2].address)
-            _ = try await client.set(Self.key, [2], consistency: .quorum)
+            _ = try await client.bytes.with(consistency: .quorum).set(Self.key, [2])
             let again = await owners[0].missed.count(2)
             #expect(again.last?.owner == owners[1].id)
             #expect(owners[1].missed.all.isEmpty && owners[2].missed.all.isEmpty)
@@ -273,7 +281,7 @@ struct FanOutTests {
     func fullLink() async throws {
         try await withOwners(maxInFlight: 8) { client, cluster in
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .noReply }
-            for _ in 0..<12 { try await client.set(Self.key, [1], consistency: .quorum) }
+            for _ in 0..<12 { try await client.bytes.with(consistency: .quorum).set(Self.key, [1]) }
             #expect(coordinatedRequests(cluster).count == 4)
         }
     }
@@ -282,7 +290,7 @@ struct FanOutTests {
     func broken() async throws {
         try await withOwners { client, cluster in
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .close }
-            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt.acks == 2)
             #expect(coordinatedRequests(cluster).isEmpty)
         }
@@ -296,7 +304,7 @@ struct FanOutTests {
                 node.onOwnerFrame { _ in .noReply }
                 node.onRequest { $0.isTopology ? .close : .hold }
             }
-            let text = try await client.get(Self.key, consistency: .quorum)?.text
+            let text = try await client.strings.with(consistency: .quorum).get(Self.key)
             #expect(text == owners[2].name)
         }
     }
@@ -308,10 +316,10 @@ struct FanOutTests {
             for node in cluster.nodes { node.onRequest(FakeCluster.script(node, new)) }
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .read(nil, epoch: 2) }
             // The call does not wait for the topology: its first owner so far coordinates it.
-            let text = try await client.get(Self.key, consistency: .quorum)?.text
+            let text = try await client.strings.with(consistency: .quorum).get(Self.key)
             #expect(text == ownersInOrder(cluster)[0].name)
-            while try await client.get(Self.key)?.text != ownersInOrder(cluster)[1].name {
-                _ = try await client.get(Self.key, consistency: .quorum)
+            while try await client.strings.get(Self.key) != ownersInOrder(cluster)[1].name {
+                _ = try await client.strings.with(consistency: .quorum).get(Self.key)
             }
             #expect(ownersInOrder(cluster)[1].data.last?.header.epoch == 2)
         }

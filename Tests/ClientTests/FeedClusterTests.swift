@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import GrepvineTesting
 import TestSupport
@@ -11,33 +11,33 @@ struct FeedClusterTests {
     }
 
     /// Returns the next update. A gap fails the test.
-    private func update<Update>(_ iterator: inout GrepvineFeed<Update>.Iterator) async throws
-        -> Update
-    {
+    private func update<Update>(
+        _ iterator: inout some AsyncIteratorProtocol<GrepvineFeedEvent<Update>, any Error>
+    ) async throws -> Update {
         while true {
-            let event = try await iterator.next()
+            let event = try await iterator.next(isolation: #isolation)
             switch try #require(event) {
             case .update(let update): return update
-            case .gap(let gap): Issue.record("\(gap)")
+            case .gap(let partitions, let reason): Issue.record("\(partitions) \(reason)")
             case .flush, .endOfExisting, .checkpoint: break
             }
         }
     }
 
-    @Test("the feeds of a namespace in an in-process client outlive the client's node")
-    func namespace() async throws {
+    @Test("the feeds of a keyspace in an in-process client outlive the client's node")
+    func failover() async throws {
         try await withTestCluster(nodes: 3) { cluster in
-            let writer = cluster.client.namespace("users", of: User.self)
+            let writer = cluster.client.keyspace("users:", of: User.self)
             let client = try cluster.servers[0].makeClient { $0.timeout = .seconds(30) }
-            let users = client.namespace("users", of: User.self)
-            try await writer.set("1", User(name: "Ada"), consistency: .all)
+            let users = client.keyspace("users:", of: User.self)
+            try await writer.with(consistency: .all).set("1", User(name: "Ada"))
             var changes = users.changes(from: .existing).makeAsyncIterator()
             var hits = users.follow(GrepQuery("Ada|Alan")).makeAsyncIterator()
             #expect(try users.value(of: await update(&changes)) == User(name: "Ada"))
             #expect(try await update(&hits).key == "users:1")
 
             try await cluster.kill(0)
-            try await cluster.client.set("other", "Alan")
+            try await cluster.client.strings.set("other", "Alan")
             try await writer.set("2", User(name: "Grace"))
             #expect(try users.value(of: await update(&changes)) == User(name: "Grace"))
             let written = try await writer.set("2", User(name: "Alan"))

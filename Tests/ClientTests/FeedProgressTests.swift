@@ -1,6 +1,6 @@
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 extension ChangeEvent {
     /// Returns a change whose version has this wall time in milliseconds.
@@ -29,7 +29,7 @@ extension ChangeBatch {
 struct FeedProgressTests {
     private let nodeA = GrepvineAddress(host: "a", port: 1)
     private let nodeB = GrepvineAddress(host: "b", port: 1)
-    private let lost = GrepvineFailure(.disconnected, "lost")
+    private let lost = GrepvineError.notApplied(.disconnected, "lost")
 
     private func admitted(
         _ events: [ChangeEvent], _ cursor: String?, by progress: inout FeedProgress

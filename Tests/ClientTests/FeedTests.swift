@@ -2,7 +2,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 @Suite("Change feed", .timeLimit(.minutes(5)))
 struct FeedTests {
@@ -29,9 +29,10 @@ struct FeedTests {
     }
 
     /// Describes the events of a feed up to the checkpoint with this cursor.
-    private func read(_ feed: GrepvineFeed<GrepvineChange>, through cursor: String) async throws
-        -> String
-    {
+    private func read(
+        _ feed: some AsyncSequence<GrepvineFeedEvent<GrepvineChange>, any Error>,
+        through cursor: String
+    ) async throws -> String {
         var words: [String] = []
         for try await event in feed {
             switch event {
@@ -39,11 +40,11 @@ struct FeedTests {
                 words.append(
                     "\(change.kind):\(change.key)\(change.version.clock.wall.milliseconds)")
             case .flush: words.append("flush")
-            case .gap(let gap): words.append("gap:\(gap.reason)")
+            case .gap(let partitions, let reason): words.append("gap:\(reason)\(partitions)")
             case .endOfExisting: words.append("end")
             // A busy machine can turn a resumption into an outage that is reported.
-            case .checkpoint(let point) where point.missingPartitions > 0: break
-            case .checkpoint(let point): words.append(point.cursor)
+            case .checkpoint(_, _, let missingPartitions) where missingPartitions > 0: break
+            case .checkpoint(let cursor, _, _): words.append(cursor)
             }
             if words.last == cursor { break }
         }
@@ -54,13 +55,13 @@ struct FeedTests {
     func batches() async throws {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
         defer { cluster.stop() }
-        let gap = ChangeEvent.gap(GrepvineGap(reason: .trimmed, partitions: 3))
+        let gap = ChangeEvent.gap(FeedGap(reason: .trimmed, partitions: 3))
         serve(cluster, [batch([], "c0"), batch([.of("a", 1), gap, .of("b", 2, .delete)], "c1")])
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks = hooks.all
-        try await withClient(configuration) { client in
-            let text = try await read(client.changes(prefix: "p"), through: "c1")
-            #expect(text == "c0 set:a1 gap:trimmed delete:b2 c1")
+        try await withGrepvineClient(configuration) { client in
+            let text = try await read(client.strings.changes(prefix: "p"), through: "c1")
+            #expect(text == "c0 set:a1 gap:trimmed3 delete:b2 c1")
             #expect(await cluster.nodes[0].data(3).last?.request == .changesCancel(stream: 5))
         }
         #expect(hooks.spans.all.map(\.name) == ["changes"])
@@ -72,7 +73,8 @@ struct FeedTests {
         let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
         defer { cluster.stop() }
         let faults: [FakeNode.Reaction] = [
-            .close, .hold, .reply(.failure(GrepvineFailure(.unavailable, "shutting down"))),
+            .close, .hold,
+            .reply(.failure(GrepvineError.notApplied(.unavailable, "shutting down"))),
         ]
         let requests = serve(
             cluster,
@@ -83,8 +85,8 @@ struct FeedTests {
         var configuration = GrepvineClientConfiguration.untimed(seeds: [cluster.seeds[0]])
         configuration.hooks = hooks.all
         if fault == 1 { configuration.timeout = .seconds(2) }
-        try await withClient(configuration) { client in
-            let text = try await read(client.changes(), through: "c2")
+        try await withGrepvineClient(configuration) { client in
+            let text = try await read(client.strings.changes(), through: "c2")
             #expect(text == "set:a2 c1 set:b1 c2")
         }
         #expect(starts(requests) == [.now, .cursor("c1")])
@@ -104,8 +106,8 @@ struct FeedTests {
                     [.of("b", 2), .of("c", 1), .of("d", 3), .endOfExisting, .of("e", 4)], "late"),
                 batch([.of("a", 2, .delete), .of("b", 2), .of("d", 3), .of("e", 4)], "c1"),
             ])
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let text = try await read(client.changes(from: .existing), through: "c1")
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let text = try await read(client.strings.changes(from: .existing), through: "c1")
             #expect(text == "set:a1 set:c1 set:b2 set:d3 end anchor delete:a2 set:e4 c1")
         }
         #expect(starts(requests) == [.now, .existing, .existing, .cursor("anchor")])
@@ -114,18 +116,19 @@ struct FeedTests {
     @Test(
         "a failure that another node would repeat ends the feed",
         arguments: [
-            GrepvineFailure.Code.badCursor, .permissionDenied, .unauthenticated, .notEnabled,
+            GrepvineError.Code.badCursor, .permissionDenied, .unauthenticated, .notEnabled,
         ])
-    func fatalFailure(_ code: GrepvineFailure.Code) async throws {
+    func fatalFailure(_ code: GrepvineError.Code) async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
         let requests = serve(
-            cluster, [batch([], "c0"), .reply(.failure(GrepvineFailure(code, "no")))])
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            var iterator = client.changes().makeAsyncIterator()
-            _ = try await iterator.next()
-            #expect(await thrown { try await iterator.next() }?.code == code)
-            let after = try await iterator.next()
+            cluster, [batch([], "c0"), .reply(.failure(GrepvineError.notApplied(code, "no")))])
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            var iterator = client.strings.changes().makeAsyncIterator()
+            _ = try await iterator.next(isolation: nil)
+            let failure = await thrown { try await iterator.next(isolation: nil) }
+            #expect(failure?.code == code)
+            let after = try await iterator.next(isolation: nil)
             #expect(after == nil)
         }
         #expect(requests.all.count == 2)
@@ -135,14 +138,14 @@ struct FeedTests {
     func unreachable() async throws {
         let cluster = try FakeCluster(1)
         serve(cluster, [batch([], "c0")])
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            var iterator = client.changes(retryFor: .milliseconds(50)).makeAsyncIterator()
-            _ = try await iterator.next()
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            var iterator = client.strings.changes(retryFor: .milliseconds(50)).makeAsyncIterator()
+            _ = try await iterator.next(isolation: nil)
             cluster.stop()
             await cluster.nodes[0].waitUntilStopped()
-            #expect(
-                await thrown { while try await iterator.next() != nil {} }?.code == .unreachable)
-            let endless = client.changes(retryFor: .seconds(3600))
+            let failure = await thrown { while try await iterator.next(isolation: nil) != nil {} }
+            #expect(failure?.code == .unreachable)
+            let endless = client.strings.changes(retryFor: .seconds(3600))
             #expect(await thrown { try await endless.collected() }?.code == .unreachable)
         }
     }
@@ -153,8 +156,8 @@ struct FeedTests {
         defer { cluster.stop() }
         let node = cluster.nodes[0]
         serve(cluster, Array(repeating: batch([], "c0"), count: batches))
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let loop = Task { try await client.changes().collected() }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let loop = Task { try await client.strings.changes().collected() }
             let held = await node.data(batches + 1)[batches]
             loop.cancel()
             #expect(await throwsCancellation { try await loop.value })
@@ -173,7 +176,7 @@ struct FeedTests {
                 batch([.of("a", 1)], "c1"), batch([.of("b", 1), .of("c", 1)], "c3"),
                 batch([.of("b", 1)], "c2"),
             ])
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let reader = FeedReader(client, ChangeQuery(), retryFor: .seconds(60))
             _ = try await reader.next(maxUpdates: 2)
             let last = try await reader.next(maxUpdates: 1)
@@ -185,11 +188,12 @@ struct FeedTests {
     @Test("a query that no node could decode is refused with the reason")
     func tooLarge() async {
         let client = GrepvineClient(GrepvineClientConfiguration(seeds: []))
-        let feed = client.changes(prefix: String(repeating: "p", count: GrepvineKey.maxLength + 1))
+        let feed = client.strings.changes(
+            prefix: String(repeating: "p", count: GrepvineKey.maxLength + 1))
         #expect(await thrown { try await feed.collected() }?.code == .tooLarge)
         var query = GrepQuery("x")
         query.filter.globs = Array(repeating: "*", count: 65)
-        let followed = client.follow(query)
+        let followed = client.strings.follow(query)
         #expect(await thrown { try await followed.collected() }?.code == .tooLarge)
     }
 
@@ -197,7 +201,7 @@ struct FeedTests {
     func followedLimit() async {
         var query = GrepQuery("x")
         query.limit = 1
-        let feed = GrepvineClient(GrepvineClientConfiguration(seeds: [])).follow(query)
+        let feed = GrepvineClient(GrepvineClientConfiguration(seeds: [])).strings.follow(query)
         #expect(await thrown { try await feed.collected() }?.code == .badRequest)
     }
 }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import Testing
 
@@ -11,7 +11,7 @@ struct FrameworkStoreTests {
         configuration.listenHost = FakeNode.unusedHost()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         try await withServer(configuration) { server in
-            try await withClient(.untimed(seeds: [server.address]), body)
+            try await withGrepvineClient(.untimed(seeds: [server.address]), body)
         }
     }
 
@@ -37,9 +37,9 @@ struct FrameworkStoreTests {
         try await withNode { client in
             let cache = JSONCache(client: client)
             try await cache.write("k", json: Array("1".utf8), seconds: 600)
-            #expect(try await client.get("cache:k")?.expiry != nil)
+            #expect(try await client.strings.entry("cache:k")?.expiry != nil)
             try await cache.write("k", json: Array("2".utf8), seconds: nil)
-            #expect(try await client.ttl("cache:k") == .unlimited)
+            #expect(try await client.strings.timeToLive(of: "cache:k") == nil)
             #expect(try await cache.read("k") == Array("2".utf8))
             try await cache.write("k", json: nil, seconds: nil)
             #expect(try await cache.read("k") == nil)
@@ -49,11 +49,11 @@ struct FrameworkStoreTests {
     @Test("an update does not revive a deleted session, and a forged ID finds none")
     func sessions() async throws {
         try await withNode { client in
-            let store = SessionStore(sessions: client.namespace("s", of: [String: String].self))
+            let store = SessionStore(sessions: client.keyspace("s:", of: [String: String].self))
             let id = try await store.create(["user": "ada"])
             try await store.update(id, to: ["user": "grace"])
             #expect(try await store.read(id) == ["user": "grace"])
-            #expect(try await client.get("s:" + id)?.expiry != nil)
+            #expect(try await client.strings.entry("s:" + id)?.expiry != nil)
             try await store.delete(id)
             try await store.update(id, to: ["user": "ada"])
             #expect(try await store.read(id) == nil)

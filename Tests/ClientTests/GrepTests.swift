@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -34,10 +34,10 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, batches)
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             var keys: [String] = []
             var summaries: [GrepSummary] = []
-            for try await event in client.grep(GrepQuery("x")) {
+            for try await event in client.strings.grep(GrepQuery("x")) {
                 switch event {
                 case .hit(let hit):
                     #expect(summaries.isEmpty)
@@ -62,9 +62,9 @@ struct GrepTests {
         defer { cluster.stop() }
         Self.serve(cluster, batches)
         let events = Journal<GrepEvent>()
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let loop = Task {
-                for try await event in client.grep(GrepQuery("x")) {
+                for try await event in client.strings.grep(GrepQuery("x")) {
                     events.add(event)
                     withUnsafeCurrentTask { $0?.cancel() }
                 }
@@ -79,12 +79,11 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, 1)
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            for try await _ in client.grep(GrepQuery("x"), after: "AbC-_", timeout: .seconds(120)) {
-            }
-        }
         var query = GrepQuery("x")
         query.cursor = "AbC-_"
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            for try await _ in client.strings.with(timeout: .seconds(120)).grep(query) {}
+        }
         #expect(cluster.nodes[0].dataRequests.first == .grep(query))
     }
 
@@ -96,9 +95,9 @@ struct GrepTests {
             if case .grep = exchange.request { return .reply(.hits(Self.batch(0, of: 1))) }
             return .reply(.members([]))
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let session = client.session(maxKeys: 2)
-            let first = session.grep(GrepQuery("x"))
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let session = GrepvineSession(maxKeys: 2)
+            let first = client.strings.with(session: session).grep(GrepQuery("x"))
             for try await _ in first {}
             #expect(!session.hasUntrackedKeys)
             for try await _ in first {}
@@ -116,16 +115,16 @@ struct GrepTests {
     func invalidAtLeast() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             var query = GrepQuery("x")
             query.atLeast = [.init("", FakeCluster.version)]
-            await #expect { for try await _ in client.grep(query) {} } throws: {
-                ($0 as? GrepvineFailure)?.message.contains("the key is empty") == true
+            await #expect { for try await _ in client.strings.grep(query) {} } throws: {
+                ($0 as? GrepvineError)?.message.contains("the key is empty") == true
             }
             query.atLeast = Array(
                 repeating: .init("k", FakeCluster.version), count: GrepQuery.maxKeyVersions + 1)
-            await #expect { for try await _ in client.grep(query) {} } throws: {
-                ($0 as? GrepvineFailure)?.code == .tooLarge
+            await #expect { for try await _ in client.strings.grep(query) {} } throws: {
+                ($0 as? GrepvineError)?.code == .tooLarge
             }
         }
         #expect(cluster.nodes[0].dataRequests.isEmpty)
@@ -136,8 +135,8 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, 4)
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            var events = client.grep(GrepQuery("x")).makeAsyncIterator()
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            var events = client.strings.grep(GrepQuery("x")).makeAsyncIterator()
             for batch in 0..<3 {
                 for _ in 0..<2 { _ = try await events.next() }
                 // Consuming a batch's first hit requests the next batch. A later call on the same
@@ -155,8 +154,8 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, 100)
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            for try await _ in client.grep(GrepQuery("x")) { break }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            for try await _ in client.strings.grep(GrepQuery("x")) { break }
             await cluster.nodes[0].requests.first {
                 $0.contains { $0.request == .grepCancel(stream: 5) }
             }
@@ -170,9 +169,11 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.nodes[0].onRequest { _ in .hold }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let loop = Task {
-                await throwsCancellation { for try await _ in client.grep(GrepQuery("x")) {} }
+                await throwsCancellation {
+                    for try await _ in client.strings.grep(GrepQuery("x")) {}
+                }
             }
             let received = await cluster.nodes[0].data(1)
             loop.cancel()
@@ -191,10 +192,10 @@ struct GrepTests {
             if case .grep = exchange.request { return .reply(.hits(Self.batch(0, of: 3))) }
             return .close
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             var hits = 0
             let failure = await thrown {
-                for try await event in client.grep(GrepQuery("x")) {
+                for try await event in client.strings.grep(GrepQuery("x")) {
                     if case .hit = event { hits += 1 }
                 }
             }
@@ -207,15 +208,15 @@ struct GrepTests {
     func badPattern() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let nodeFailure = GrepvineFailure(.badPattern, "a ( has no )")
+        let nodeFailure = GrepvineError.notApplied(.badPattern, "a ( has no )")
         cluster.nodes[0].onRequest { _ in .reply(.failure(nodeFailure)) }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            var events = client.grep(GrepQuery("(")).makeAsyncIterator()
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            var events = client.strings.grep(GrepQuery("(")).makeAsyncIterator()
             do {
                 _ = try await events.next()
                 Issue.record("expected a failure")
             } catch {
-                #expect(error as? GrepvineFailure == nodeFailure)
+                #expect(error as? GrepvineError == nodeFailure)
             }
             let after = try await events.next()
             #expect(after == nil)

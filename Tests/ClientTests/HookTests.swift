@@ -2,7 +2,7 @@ import GrepvineTransport
 import Synchronization
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 @Suite("Log and metric hooks", .timeLimit(.minutes(5)))
 struct HookTests {
@@ -17,7 +17,7 @@ struct HookTests {
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks = hooks.all
         configure(&configuration)
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             try await body(client)
             client.instruments?.log(.error, "end", [:])
             await hooks.events.first { $0.contains { $0.name == "end" } }
@@ -28,9 +28,9 @@ struct HookTests {
     func durations() async throws {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
         try await observe(cluster, hooks) { client in
-            for _ in 0..<3 { _ = try await client.get("k") }
-            _ = try await client.get(["a", "b", "c"])
-            try await client.set("k", json: 1)
+            for _ in 0..<3 { _ = try await client.strings.get("k") }
+            _ = try await client.strings.get(["a", "b", "c"])
+            try await client.keyspace(of: Int.self).set("k", 1)
         }
         #expect(hooks.values("operation_duration_seconds", "operation=get") == [1, 1, 1])
         #expect(hooks.values("operation_duration_seconds", "operation=getMany") == [1])
@@ -42,11 +42,13 @@ struct HookTests {
     func errors() async throws {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
         cluster.onData {
-            .reply(.failure(GrepvineFailure(.init(rawValue: "code-\($0.header.requestID)"), "")))
+            .reply(
+                .failure(
+                    GrepvineError.notApplied(.init(rawValue: "code-\($0.header.requestID)"), "")))
         }
         try await observe(cluster, hooks) { client in
-            _ = try? await client.get("")
-            for _ in 0..<ClientMetrics.maxErrorTypes + 9 { _ = try? await client.get("k") }
+            _ = try? await client.strings.get("")
+            for _ in 0..<ClientMetrics.maxErrorTypes + 9 { _ = try? await client.strings.get("k") }
         }
         #expect(hooks.values("operation_errors_total", "operation=get", "error=bad-request") == [1])
         #expect(hooks.values("operation_errors_total", "operation=get", "error=_OTHER").count == 10)
@@ -61,7 +63,7 @@ struct HookTests {
                 ? .close : .reply(.entry(FakeCluster.entry("secret value")))
         }
         try await observe(cluster, hooks) { client in
-            _ = try await client.get("secret key")
+            _ = try await client.strings.get("secret key")
         }
         let lines = hooks.events.all.filter { $0.name != "connection-closed" }.map(\.description)
         let address = cluster.seeds[0]
@@ -83,7 +85,7 @@ struct HookTests {
     func connections() async throws {
         let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
         try await observe(cluster, hooks) { client in
-            for node in 0..<2 { _ = try await client.get(cluster.key(ownedBy: node)) }
+            for node in 0..<2 { _ = try await client.strings.get(cluster.key(ownedBy: node)) }
             await hooks.updates.first { $0.contains { $0.value == 2 } }
         }
         await hooks.updates.first { $0.last { $0.series.contains("connections{") }?.value == 0 }
@@ -93,13 +95,15 @@ struct HookTests {
     @Test("repeated rejections give one warning, which does not repeat the credentials")
     func rejection() async throws {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks(minimum: .info))
-        cluster.nodes[0].onHello(.reject(GrepvineFailure(.unauthenticated, "hunter2 is wrong")))
+        cluster.nodes[0].onHello(
+            .reject(GrepvineError.notApplied(.unauthenticated, "hunter2 is wrong")))
         try await observe(cluster, hooks) {
             $0.credentials = .token("hunter2")
-            ($0.minBackoff, $0.maxBackoff) = (.microseconds(1), .microseconds(1))
+            $0.reconnectDelay = .microseconds(1) ... .microseconds(1)
         } _: { client in
             while cluster.nodes[0].hellos.all.count < 3, !Task.isCancelled {
-                #expect(await thrown { try await client.get("k") }?.code == .unauthenticated)
+                #expect(
+                    await thrown { try await client.strings.get("k") }?.code == .unauthenticated)
             }
         }
         #expect(hooks.events.all.map(\.name) == ["connection-failed", "end"])
@@ -112,21 +116,21 @@ struct HookTests {
         defer { cluster.stop() }
         let (release, entered) = (try Wakeup(), Journal<Void>())
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
-        configuration.hooks.logger = GrepvineClosureLogger { event in
+        configuration.hooks.logger = GrepvineLogger { event in
             entered.add(())
             if event.name == "connected", let poller = try? Poller(capacity: 1) {
                 try? poller.add(release.descriptor, token: 0, interest: .read)
                 _ = try? poller.wait(timeout: .seconds(90))
             }
-            hooks.log(event)
+            hooks.events.add(event)
         }
-        try await withClient(configuration) { client in
-            _ = try await client.get("k")
+        try await withGrepvineClient(configuration) { client in
+            _ = try await client.strings.get("k")
             await entered.count(1)
             for _ in 0...ClientInstruments.maxQueuedReports {
                 client.instruments?.post(.operation(.get, .zero, errorType: nil))
             }
-            _ = try await client.get("k")
+            _ = try await client.strings.get("k")
         }
         #expect(hooks.events.all.isEmpty)
         release.signal()
@@ -137,7 +141,7 @@ struct HookTests {
     @Test("a value with spaces or control characters cannot forge a log line")
     func quoting() {
         let event = GrepvineLogEvent(
-            time: .now, level: .info, source: "app", name: "seen",
+            time: SystemClock.wall(), level: .info, source: "app", name: "seen",
             fields: [("a", "x"), ("b", "y\nerror app forged"), ("c", "")])
         #expect(event.description == #"info app seen a=x b="y\nerror app forged" c="""#)
     }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -17,8 +17,8 @@ struct HostileNodeTests {
                 .failure))
         let configuration = GrepvineClientConfiguration.untimed(
             seeds: [node.address], cluster: "blue")
-        try await withClient(configuration) { client in
-            let failure = await thrown { try await client.get("k") }
+        try await withGrepvineClient(configuration) { client in
+            let failure = await thrown { try await client.strings.get("k") }
             #expect(failure?.code == .wrongCluster)
             #expect(failure?.isDefinite == true)
             for name in ["\"red\"", "\"blue\"", node.address.description] {
@@ -34,8 +34,8 @@ struct HostileNodeTests {
         defer { node.stop() }
         let configuration = GrepvineClientConfiguration.untimed(
             seeds: [node.address], cluster: "blue")
-        try await withClient(configuration) { client in
-            let failure = await thrown { try await client.set("k", "v") }
+        try await withGrepvineClient(configuration) { client in
+            let failure = await thrown { try await client.strings.set("k", "v") }
             #expect(failure?.code == .wrongCluster)
             #expect(failure?.message.contains("\"red\"") == true)
             #expect(failure?.message.contains("\"blue\"") == true)
@@ -52,8 +52,8 @@ struct HostileNodeTests {
             cluster.stop()
         }
         let seeds = [foreignNode.address, cluster.seeds[0]]
-        try await withClient(.untimed(seeds: seeds, cluster: "vines")) { client in
-            let text = try await client.get("k")?.text
+        try await withGrepvineClient(.untimed(seeds: seeds, cluster: "vines")) { client in
+            let text = try await client.strings.get("k")
             #expect(text == "n1")
         }
     }
@@ -84,8 +84,8 @@ struct HostileNodeTests {
         let node = try FakeNode(1)
         defer { node.stop() }
         node.onHello(.raw(bytes))
-        try await withClient(.untimed(seeds: [node.address])) { client in
-            let failure = await thrown { try await client.get("k") }
+        try await withGrepvineClient(.untimed(seeds: [node.address])) { client in
+            let failure = await thrown { try await client.strings.get("k") }
             #expect(failure?.code == .unreachable)
             #expect(failure?.isDefinite == true)
             #expect(failure?.message.contains(word) == true, "\(failure?.message ?? "")")
@@ -102,8 +102,8 @@ struct HostileNodeTests {
             $0.isTopology
                 ? .reply(.topology(topology)) : .raw([UInt8](repeating: 0xee, count: 100))
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let failure = await thrown { try await client.set("k", "v") }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let failure = await thrown { try await client.strings.set("k", "v") }
             #expect(failure?.code == .disconnected)
             #expect(failure?.isDefinite == false)
             #expect(failure?.message.contains("invalid Grepvine RPC frame") == true)
@@ -123,8 +123,8 @@ struct HostileNodeTests {
         var configuration = GrepvineClientConfiguration(seeds: [mute.address, cluster.seeds[0]])
         configuration.timeout = .seconds(120)
         configuration.connectTimeout = .seconds(1)
-        try await withClient(configuration) { client in
-            let text = try await client.get("k")?.text
+        try await withGrepvineClient(configuration) { client in
+            let text = try await client.strings.get("k")
             #expect(text == "n1")
         }
     }
@@ -132,8 +132,8 @@ struct HostileNodeTests {
     @Test("if no seed is reachable, the failure lists every seed and the reason")
     func allSeedsUnreachable() async throws {
         let seeds = [FakeCluster.deadAddress(), FakeCluster.deadAddress()]
-        try await withClient(.untimed(seeds: seeds)) { client in
-            let failure = await thrown { try await client.set("k", "v") }
+        try await withGrepvineClient(.untimed(seeds: seeds)) { client in
+            let failure = await thrown { try await client.strings.set("k", "v") }
             #expect(failure?.code == .unreachable)
             #expect(failure?.isDefinite == true)
             for seed in seeds { #expect(failure?.message.contains("\(seed)") == true) }
@@ -150,11 +150,12 @@ struct HostileNodeTests {
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
             case .topology: .reply(.topology(topology))
-            default: .reply(.failure(GrepvineFailure(.notOwner, "not me", epoch: .max)))
+            default:
+                .reply(.failure(GrepvineError(.notOwner, "not me", isDefinite: true, epoch: .max)))
             }
         }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let failure = await thrown { try await client.set("k", "v") }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            let failure = await thrown { try await client.strings.set("k", "v") }
             #expect(failure?.code == .unavailable)
         }
         #expect(cluster.nodes[0].dataRequests.count == 4)

@@ -3,7 +3,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 @testable import GrepvineServer
 
 @Suite("In-process client", .long, .timeLimit(.minutes(5)))
@@ -42,17 +42,17 @@ struct InProcessClientTests {
             let large = (0..<251).flatMap { [UInt8](repeating: UInt8($0), count: 10_000) }
             try await withThrowingTaskGroup { group in
                 for number in 0..<3 {
-                    group.addTask { try await client.set("big\(number)", large) }
+                    group.addTask { try await client.bytes.set("big\(number)", large) }
                 }
                 try await group.waitForAll()
             }
             let reply = try await client.send(
                 .entry(of: "big1", .all), of: .init(nil), timeout: nil)
             #expect(reply?.value == large)
-            #expect(try await client.increment("count") == 1)
-            try await client.set("text", "a needle")
+            #expect(try await client.strings.increment("count") == 1)
+            try await client.strings.set("text", "a needle")
             var hits: [GrepvineKey] = []
-            for try await case .hit(let hit) in client.grep(GrepQuery("needle")) {
+            for try await case .hit(let hit) in client.strings.grep(GrepQuery("needle")) {
                 hits.append(hit.key)
             }
             #expect(hits == ["text"])
@@ -65,17 +65,18 @@ struct InProcessClientTests {
         try await withTestCluster { cluster in
             let server = cluster.servers[0]
             let client = try server.makeClient()
-            let receipt = try await client.set(
-                "k", json: [1], expiration: .after(.seconds(600)), consistency: .all)
-            let remote = try await cluster.client.get("k", consistency: .one)
+            let receipt = try await client.keyspace(of: [Int].self).with(consistency: .all).set(
+                "k", [1], expiration: .after(.seconds(600)))
+            let remote = try await cluster.client.bytes.with(consistency: .one).entry("k")
+            let local = client.bytes.with(consistency: .one)
             let before = try await pipedBytes(server)
-            for _ in 0..<500 { #expect(try await client.get("k", consistency: .one) == remote) }
-            #expect(try await client.get("absent", consistency: .one) == nil)
+            for _ in 0..<500 { #expect(try await local.entry("k") == remote) }
+            #expect(try await local.get("absent") == nil)
             #expect(try await server.metrics().hits >= 1)
             #expect(try await pipedBytes(server) - before < 500 * FrameHeader.size)
             #expect(try await isReadDirectly("k", atLeast: receipt.version, by: client, server))
             #expect(try await !isReadDirectly("k", .quorum, by: client, server, attempts: 20))
-            let newer = try await client.set("other", "v").version
+            let newer = try await client.strings.set("other", "v").version
             #expect(
                 try await !isReadDirectly("k", atLeast: newer, by: client, server, attempts: 20))
         }
@@ -85,13 +86,13 @@ struct InProcessClientTests {
     func concurrentReads() async throws {
         try await withTestCluster(nodes: 1, persistent: true) { cluster in
             let client = try cluster.servers[0].makeClient { $0.timeout = .seconds(60) }
-            try await client.set("k", [0])
+            try await client.bytes.set("k", [0])
             try await withThrowingTaskGroup { group in
                 for _ in 0..<3 {
                     group.addTask {
                         var last: UInt8 = 0
                         while last < 200 {
-                            let value = try #require(try await client.get("k")).value
+                            let value = try #require(try await client.bytes.get("k"))
                             try #require(value[0] >= last && Set(value).count == 1)
                             last = value[0]
                             await Task.yield()
@@ -99,7 +100,7 @@ struct InProcessClientTests {
                     }
                 }
                 for step in UInt8(1)...200 {
-                    try await cluster.client.set("k", [UInt8](repeating: step, count: 100))
+                    try await cluster.client.bytes.set("k", [UInt8](repeating: step, count: 100))
                 }
                 try await group.waitForAll()
             }
@@ -110,10 +111,10 @@ struct InProcessClientTests {
     func outlivesNode() async throws {
         try await withTestCluster { cluster in
             let client = try cluster.servers[0].makeClient()
-            try await client.set("k", "old", consistency: .all)
+            try await client.strings.with(consistency: .all).set("k", "old")
             try await cluster.kill(0)
-            try await cluster.client.set("k", "new")
-            #expect(try await client.get("k", consistency: .one)?.text == "new")
+            try await cluster.client.strings.set("k", "new")
+            #expect(try await client.strings.with(consistency: .one).get("k") == "new")
         }
     }
 
@@ -129,24 +130,31 @@ struct InProcessClientTests {
             let server = cluster.servers[0]
             #expect(server.configuration.node.gossipEncryption == .require)
             let own = try server.makeClient()
-            for key in ["app:1", "secret"] { try await own.set(key, "v", consistency: .all) }
+            for key in ["app:1", "secret"] {
+                try await own.strings.with(consistency: .all).set(key, "v")
+            }
             _ = try await own.health(of: cluster.addresses[1])
             let token = try await own.access(
                 .createToken(rules: ["+@all", "~app:*"], lifetime: nil, comment: "")
             ).token
             let limited = try server.makeClient { $0.credentials = .token(token) }
-            #expect(try await limited.get("app:1", consistency: .one)?.text == "v")
+            #expect(try await limited.strings.with(consistency: .one).get("app:1") == "v")
             #expect(try await isReadDirectly("app:1", by: limited, server))
             #expect(try await !isReadDirectly("secret", by: limited, server, attempts: 20))
-            let denied = await thrown { try await limited.get("secret", consistency: .one) }
+            let denied = await thrown {
+                try await limited.strings.with(consistency: .one).get("secret")
+            }
             #expect(denied?.code == .permissionDenied)
 
             let id = try #require(Credentials(secret: Array(token.utf8)).tokenID)
             _ = try await own.access(.revokeToken(id: id))
-            let revoked = await thrown { try await limited.get("app:1", consistency: .one) }
+            let revoked = await thrown {
+                try await limited.strings.with(consistency: .one).get("app:1")
+            }
             #expect(revoked?.code == .unauthenticated)
             let nobody = try server.makeClient { $0.tls = .init(caFile: path + "/ca.pem") }
-            #expect(await thrown { try await nobody.get("app:1") }?.code == .unauthenticated)
+            #expect(
+                await thrown { try await nobody.strings.get("app:1") }?.code == .unauthenticated)
         }
     }
 }

@@ -3,7 +3,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 /// Compares the client's lazy coordinators with coordinators that see every event themselves.
 @Suite("Lazy coordinators", .long)

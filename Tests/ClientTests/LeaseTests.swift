@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 import TestSupport
@@ -33,7 +33,7 @@ struct LeaseTests {
         cluster.onData { react(Self.step($0)) }
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.timeout = .seconds(600)
-        try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
+        try await withGrepvineClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
 
     /// Whether one of several runs succeeds. A lease runs on real time, so it can be lost when
@@ -41,6 +41,13 @@ struct LeaseTests {
     private func succeedsOnce(_ run: () async throws -> Bool) async throws -> Bool {
         for _ in 0..<15 where try await run() { return true }
         return false
+    }
+
+    /// Checks the error of a lease that has ended too early. On a busy machine, it can end before its
+    /// body begins.
+    private static func expectOutcome(_ error: GrepvineError?, hasRun: Bool) {
+        #expect(error?.code == (hasRun ? .leaseLost : .conflict))
+        #expect(error?.isDefinite == !hasRun)
     }
 
     @Test("a holder whose renewals get no reply is cancelled before its lease ends", .long)
@@ -58,7 +65,7 @@ struct LeaseTests {
                         times.add(SystemClock.instant())
                     }
                 }
-                #expect(failure?.code == .conflict)
+                Self.expectOutcome(failure, hasRun: !times.all.isEmpty)
             }
             return times.all.count == 2 && times.all[1] - times.all[0] < .seconds(4)
         }
@@ -73,7 +80,7 @@ struct LeaseTests {
                 guard step == .renew else { return .reply(Self.granted(step)) }
                 renewals.add(())
                 guard renewals.all.count == 1 else { return .reply(Self.granted(step)) }
-                return .reply(.failure(GrepvineFailure(.unavailable, "no majority")))
+                return .reply(.failure(GrepvineError.notApplied(.unavailable, "no majority")))
             }
             var wasCancelled: Bool?
             try await withNode(react) { client, _ in
@@ -106,13 +113,13 @@ struct LeaseTests {
 
     @Test("a lease is released when the outcome of acquiring it is unknown")
     func indefiniteAcquire() async throws {
-        let unknown = Response.failure(GrepvineFailure(.timedOut, "no majority", isDefinite: false))
+        let unknown = Response.failure(GrepvineError(.timedOut, "no majority", isDefinite: false))
         let react: @Sendable (Step) -> FakeNode.Reaction = {
             .reply($0 == .acquire ? unknown : Self.granted($0))
         }
         try await withNode(react) { client, node in
             let failure = await thrown { try await client.withLease("job") { _ in } }
-            #expect(failure?.code == .timedOut)
+            #expect(failure?.code == .timedOut && failure?.isDefinite == true)
             #expect(node.data.map(Self.step) == [.acquire, .release])
         }
     }
@@ -123,12 +130,14 @@ struct LeaseTests {
             $0 == .renew ? .hold : .reply(Self.granted($0))
         }
         try await withNode(react) { client, node in
+            let entered = Journal<Void>()
             let failure = await thrown {
                 try await client.withLease("job", ttl: .microseconds(900)) { _ in
-                    _ = await Journal<Void>().count(1)
+                    entered.add(())
+                    await entered.count(2)
                 }
             }
-            #expect(failure?.code == .conflict)
+            Self.expectOutcome(failure, hasRun: !entered.all.isEmpty)
             let writes = node.data.filter { Self.step($0) != .release }
             #expect(Set(writes.map { Self.arguments($0)[3] }) == ["1"])
         }
@@ -160,12 +169,12 @@ struct LeaseTests {
     func independence() async throws {
         try await withSingleNode { client in
             let first = try await client.withLease("job", ttl: .seconds(600)) { lease in
-                #expect(try await client.getOrCompute("job") { [1] } == [1])
-                try await client.delete("job")
+                #expect(try await client.bytes.getOrCompute("job") { [1] } == [1])
+                try await client.strings.delete("job")
                 let second = await thrown {
                     try await client.withLease("job", acquireTimeout: .zero) { _ in }
                 }
-                #expect(second?.code == .conflict)
+                #expect(second?.code == .conflict && second?.isDefinite == true)
                 return lease.token
             }
             #expect(try await client.withLease("job", ttl: .seconds(600)) { $0.token } > first)
@@ -181,13 +190,14 @@ struct LeaseTests {
             let failure = await thrown {
                 try await client.withLease("job", ttl: .seconds(600)) { _ in }
             }
-            #expect(failure?.code == .conflict)
+            #expect(failure?.code == .leaseLost && failure?.isDefinite == false)
+            #expect(failure?.isRetryable == false)
         }
     }
 
     @Test("a release that fails is sent once more")
     func repeatedRelease() async throws {
-        let unknown = Response.failure(GrepvineFailure(.timedOut, "no majority", isDefinite: false))
+        let unknown = Response.failure(GrepvineError(.timedOut, "no majority", isDefinite: false))
         let react: @Sendable (Step) -> FakeNode.Reaction = {
             .reply($0 == .release ? unknown : Self.granted($0))
         }

@@ -1,16 +1,18 @@
-import GrepvineClient
+import Grepvine
 import Testing
 
 @Suite("Client lifecycle", .timeLimit(.minutes(5)))
 struct LifecycleTests {
-    @Test("a call on a client that is never started fails and suggests withClient")
+    @Test("a call on a client that is never started fails and suggests withGrepvineClient")
     func notRunning() async {
         let client = GrepvineClient(
             GrepvineClientConfiguration(seeds: [GrepvineAddress(host: "127.0.0.1", port: 1)]))
-        let failure = await thrown { try await client.get("k", timeout: .milliseconds(20)) }
+        let failure = await thrown {
+            try await client.strings.with(timeout: .milliseconds(20)).get("k")
+        }
         #expect(failure?.code == .notRunning)
         #expect(failure?.isDefinite == true)
-        #expect(failure?.message.contains("withClient") == true)
+        #expect(failure?.message.contains("withGrepvineClient") == true)
     }
 
     @Test("calls and start() fail immediately after shutdown")
@@ -19,7 +21,7 @@ struct LifecycleTests {
             GrepvineClientConfiguration(seeds: [GrepvineAddress(host: "127.0.0.1", port: 1)]))
         try client.start()
         await client.shutdown()
-        let call = await thrown { try await client.get("k") }
+        let call = await thrown { try await client.strings.get("k") }
         #expect(call?.code == .notRunning)
         let start = await thrown { try client.start() }
         #expect(start?.code == .notRunning)
@@ -32,11 +34,11 @@ struct LifecycleTests {
         let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         let running = Task { await thrown { try await client.run() } }
-        try await client.set("k", "v")
+        try await client.strings.set("k", "v")
         running.cancel()
         let outcome = await running.value
         #expect(outcome == nil)
-        let late = await thrown { try await client.get("k") }
+        let late = await thrown { try await client.strings.get("k") }
         #expect(late?.code == .notRunning)
         await cluster.nodes[0].closed.count(1)
     }
@@ -52,7 +54,7 @@ struct LifecycleTests {
         let codes = await withTaskGroup { group in
             for run in runs { group.addTask { await run.value?.code } }
             let loser = await group.next() ?? nil
-            _ = try? await client.set("k", "v")
+            _ = try? await client.strings.set("k", "v")
             for run in runs { run.cancel() }
             return [loser, await group.next() ?? nil]
         }
@@ -67,8 +69,8 @@ struct LifecycleTests {
         cluster.holdData()
         let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
-        async let read = thrown { try await client.get("k") }
-        async let write = thrown { try await client.set("k", "v") }
+        async let read = thrown { try await client.strings.get("k") }
+        async let write = thrown { try await client.strings.set("k", "v") }
         await cluster.nodes[0].data(2)
         await client.shutdown()
         let (first, second) = await (read, write)
@@ -85,19 +87,19 @@ struct LifecycleTests {
         var client: GrepvineClient? = GrepvineClient(
             GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client?.start()
-        try await client?.set("k", "v")
+        try await client?.strings.set("k", "v")
         client = nil
         await cluster.nodes[0].closed.count(1)
     }
 
-    @Test("withClient rethrows the body's error and shuts the client down")
+    @Test("withGrepvineClient rethrows the body's error and shuts the client down")
     func bodyThrows() async throws {
         struct Planned: Error {}
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         await #expect(throws: Planned.self) {
-            try await withClient(.untimed(seeds: cluster.seeds)) { client in
-                try await client.set("k", "v")
+            try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+                try await client.strings.set("k", "v")
                 throw Planned()
             }
         }
@@ -109,7 +111,7 @@ struct LifecycleTests {
         var configurations = [GrepvineClientConfiguration(seeds: [])]
         for change in [
             { $0.maxInFlight = 0 }, { $0.maxFrame = 1 }, { $0.connectTimeout = .zero },
-            { $0.maxBackoff = .zero },
+            { $0.reconnectDelay = .zero ... .seconds(1) },
         ] as [(inout GrepvineClientConfiguration) -> Void] {
             var configuration = GrepvineClientConfiguration(seeds: [
                 GrepvineAddress(host: "h", port: 1)
@@ -130,6 +132,6 @@ struct LifecycleTests {
         let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         let running = Task { try await client.run() }
         defer { running.cancel() }
-        #expect(try await client.get("k", timeout: .seconds(600))?.text == "n1")
+        #expect(try await client.strings.with(timeout: .seconds(600)).get("k") == "n1")
     }
 }

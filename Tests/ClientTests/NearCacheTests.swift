@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import GrepvineTesting
 import GrepvineTransport
@@ -17,7 +17,7 @@ extension GrepvineClient {
         var text: String?
         try await eventually {
             let before = nearCacheStatistics?.hits
-            text = try await get(key)?.text
+            text = try await strings.get(key)
             return nearCacheStatistics?.hits != before
         }
         return text
@@ -66,7 +66,7 @@ struct NearCacheTests {
         cluster.onData(Self.tracking)
         var configuration = Self.configuration(cluster.seeds, maxStaleness: maxStaleness)
         configuration.maxInFlight = maxInFlight
-        try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
+        try await withGrepvineClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
 
     private func withNode(_ body: (GrepvineAddress) async throws -> Void) async throws {
@@ -81,13 +81,13 @@ struct NearCacheTests {
         try await withNode { address in
             var configuration = Self.configuration([address])
             if usesProxy { configuration.routing = .proxy(address) }
-            try await withClient(configuration) { reader in
-                try await withClient(.untimed(seeds: [address])) { writer in
+            try await withGrepvineClient(configuration) { reader in
+                try await withGrepvineClient(.untimed(seeds: [address])) { writer in
                     #expect(writer.nearCacheStatistics == nil)
                     #expect(try await reader.hit("k") == nil)
-                    try await writer.set("k", "one")
+                    try await writer.strings.set("k", "one")
                     try await eventually { try await reader.hit("k") == "one" }
-                    try await writer.delete("k")
+                    try await writer.strings.delete("k")
                     try await eventually { try await reader.hit("k") == nil }
                     #expect(try #require(reader.nearCacheStatistics).invalidations >= 2)
                 }
@@ -98,21 +98,25 @@ struct NearCacheTests {
     @Test("a client reads each kind of its own writes at once")
     func ownWrites() async throws {
         try await withNode { address in
-            try await withClient(Self.configuration([address])) { client in
+            try await withGrepvineClient(Self.configuration([address])) { client in
+                let past = GrepvineExpiration.at(GrepvineTime(milliseconds: 1))
                 let writes: [(String?, () async throws -> Void)] = [
-                    ("1", { try await client.set("k", "1", consistency: .quorum) }),
-                    ("2", { try await client.increment("k") }),
-                    ("3", { try await client.update("k") { _ in Array("3".utf8) } }),
-                    (nil, { try await client.expire("k", at: GrepvineTime(milliseconds: 1)) }),
-                    ("4", { try await client.set("k", "4") }),
-                    ("5", { try await client.set(["k": "5", "other": "6"]).throwIfFailed() }),
-                    (nil, { try await client.delete("k") }),
-                    ("7", { _ = try await client.set("k", "7", if: .absent) }),
+                    ("1", { try await client.strings.with(consistency: .quorum).set("k", "1") }),
+                    ("2", { try await client.strings.increment("k") }),
+                    ("3", { try await client.strings.update("k") { _ in "3" } }),
+                    (nil, { try await client.strings.setExpiration(of: "k", to: past) }),
+                    ("4", { try await client.strings.set("k", "4") }),
+                    (
+                        "5",
+                        { try await client.strings.set(["k": "5", "other": "6"]).throwIfFailed() }
+                    ),
+                    (nil, { try await client.strings.delete("k") }),
+                    ("7", { _ = try await client.strings.set("k", "7", if: .absent) }),
                 ]
                 for (expected, write) in writes {
                     try await client.hit("k")
                     try await write()
-                    #expect(try await client.get("k")?.text == expected)
+                    #expect(try await client.strings.get("k") == expected)
                 }
             }
         }
@@ -121,23 +125,23 @@ struct NearCacheTests {
     @Test("every form of get hits, unless it names a level or its key has another prefix")
     func forms() async throws {
         try await withNode { address in
-            try await withClient(Self.configuration([address], prefixes: ["in:"])) { client in
-                let (key, session) = ("in:a key that is not a small string", client.session())
+            try await withGrepvineClient(Self.configuration([address], prefixes: ["in:"])) {
+                client in
+                let key = "in:a key that is not a small string"
+                let session = client.strings.with(session: GrepvineSession())
                 try await session.set(key, "7")
                 try await client.hit(key)
                 try await client.hit("in:absent")
                 let before = try #require(client.nearCacheStatistics)
-                #expect(try await client.get(GrepvineKey(key))?.text == "7")
-                #expect(try await client.get(key.dropFirst(0), as: Int.self) == 7)
-                #expect(try await session.get(key)?.text == "7")
-                let namespace = client.namespace("in", of: Int.self)
-                #expect(try await namespace.get(String(key.dropFirst(3))) == 7)
-                #expect(
-                    try await Array(client.get([key, "in:absent", "out"]).keys) == [
-                        GrepvineKey(key)
-                    ])
-                #expect(try await client.get(key, consistency: .one)?.text == "7")
-                #expect(try await client.get("out") == nil)
+                #expect(try await client.strings.get(GrepvineKey(key)) == "7")
+                #expect(try await client.keyspace(of: Int.self).get(key.dropFirst(0)) == 7)
+                #expect(try await session.get(key) == "7")
+                let numbers = client.keyspace("in:", of: Int.self)
+                #expect(try await numbers.get(String(key.dropFirst(3))) == 7)
+                let found = try await client.strings.get([key, "in:absent", "out"])
+                #expect(found == [GrepvineKey(key): "7"])
+                #expect(try await client.strings.with(consistency: .one).get(key) == "7")
+                #expect(try await client.strings.get("out") == nil)
                 let after = try #require(client.nearCacheStatistics)
                 #expect(after.hits - before.hits == 6 && after.misses == before.misses)
                 #expect(after.entries == 2)
@@ -155,10 +159,10 @@ struct NearCacheTests {
             let writer = try cluster.makeClient { $0.extendTimeouts() }
             for number in 0..<20 {
                 try await client.hit("k")
-                try await writer.set("k", "\(number)")
+                try await writer.strings.set("k", "\(number)")
                 let texts = [
-                    try await client.get("k", consistency: .quorum)?.text,
-                    try await client.get("k")?.text,
+                    try await client.strings.with(consistency: .quorum).get("k"),
+                    try await client.strings.get("k"),
                 ]
                 #expect(texts == ["\(number)", "\(number)"])
             }
@@ -174,7 +178,7 @@ struct NearCacheTests {
             try await cluster.kill(1)
             for key in keys {
                 try await reader.hit(key)
-                try await cluster.client.set(key, "new", consistency: .quorum)
+                try await cluster.client.strings.with(consistency: .quorum).set(key, "new")
                 try await eventually { try await reader.hit(key) == "new" }
             }
         }
@@ -186,7 +190,7 @@ struct NearCacheTests {
         try await withFakeNode(maxInFlight: 1) { client, _ in
             try await client.hit("k")
             let failure = await thrown {
-                try await client.set("k", "new", timeout: .milliseconds(20))
+                try await client.strings.with(timeout: .milliseconds(20)).set("k", "new")
             }
             #expect(failure?.code == .timedOut && client.nearCacheStatistics?.entries == 0)
         }
@@ -198,7 +202,7 @@ struct NearCacheTests {
             try await client.hit("k")
             try await client.hit("idle")
             try await eventually {
-                _ = try await client.get("k")
+                _ = try await client.strings.get("k")
                 return client.nearCacheStatistics?.unconfirmedMisses != 0
             }
             let batch = InvalidationBatch(sequence: 1, keys: ["k"], currentAt: .seconds(600))
@@ -216,7 +220,7 @@ struct NearCacheTests {
             if closes {
                 node.closeConnections()
             } else {
-                node.reply(poll, .failure(GrepvineFailure(.permissionDenied, "no")))
+                node.reply(poll, .failure(GrepvineError.notApplied(.permissionDenied, "no")))
             }
             try await eventually { client.nearCacheStatistics?.entries == 0 }
             try await client.hit("k")
@@ -230,14 +234,14 @@ struct NearCacheTests {
         defer { cluster.stop() }
         var configuration = Self.configuration(cluster.seeds)
         configuration.ownerTimeout = .milliseconds(50)
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             for seed in cluster.seeds { _ = try await client.settings(of: seed) }
             let topology = cluster.topology(epoch: 1, replicas: 3)
             for node in cluster.nodes {
                 node.onRequest { $0.isTopology ? .reply(.topology(topology)) : Self.tracking($0) }
             }
             for node in cluster.nodes[..<2] { node.hang() }
-            #expect(try await client.get(cluster.key(ownedBy: 0))?.text == "old")
+            #expect(try await client.strings.get(cluster.key(ownedBy: 0)) == "old")
         }
     }
 
@@ -254,14 +258,14 @@ struct NearCacheTests {
         var configuration = Self.configuration(cluster.seeds, prefixes: ["k"])
         configuration.routing = .proxy(cluster.seeds[0])
         configuration.writeConsistency = configured
-        try await withClient(configuration) { client in
-            try await client.set("k", [1])
-            try await client.set(["k": [UInt8(1)]]).throwIfFailed()
-            try await client.persist("k")
-            try await client.delete("k")
-            try await client.delete(["k"]).throwIfFailed()
-            try await client.delete("other")
-            try await client.delete("k", consistency: .one)
+        try await withGrepvineClient(configuration) { client in
+            try await client.bytes.set("k", [1])
+            try await client.bytes.set(["k": [1]]).throwIfFailed()
+            try await client.bytes.setExpiration(of: "k", to: .never)
+            try await client.strings.delete("k")
+            try await client.strings.delete(["k"]).throwIfFailed()
+            try await client.strings.delete("other")
+            try await client.strings.with(consistency: .one).delete("k")
         }
         let set = Request.set("k", value: [1], .bytes, .never, expected)
         let delete = Request.delete("k", expected)
@@ -276,7 +280,7 @@ struct NearCacheTests {
     func smallFrames() {
         var configuration = Self.configuration([FakeCluster.deadAddress()])
         configuration.maxFrame = 1 << 20
-        let failure = #expect(throws: GrepvineFailure.self) {
+        let failure = #expect(throws: GrepvineError.self) {
             try GrepvineClient(configuration).start()
         }
         #expect(failure?.code == .badConfiguration)
@@ -289,7 +293,7 @@ struct NearCacheTests {
         ] {
             var configuration = GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
             configuration.nearCache = settings
-            let failure = #expect(throws: GrepvineFailure.self) {
+            let failure = #expect(throws: GrepvineError.self) {
                 try GrepvineClient(configuration).start()
             }
             #expect(failure?.code == .badConfiguration)

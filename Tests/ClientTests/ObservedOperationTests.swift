@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import Testing
 
@@ -18,7 +18,7 @@ struct ObservedOperationTests {
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             (configuration.hooks, configuration.nearCache) = (hooks.all, nearCache)
             configuration.computesDuringOutage = false
-            try await withClient(configuration, body)
+            try await withGrepvineClient(configuration, body)
         }
     }
 
@@ -42,34 +42,34 @@ struct ObservedOperationTests {
     @Test("every public operation is exactly one span")
     func names() async throws {
         try await withNode { client in
-            try await client.set("k", "v")
-            _ = try await client.set("k", "w", if: .absent)
-            _ = try await client.session().get("k")
-            try await client.expire("k", after: .seconds(600))
-            _ = try await client.ttl("k")
-            try await client.persist("k")
-            try await client.update("k") { $0?.value }
-            try await client.increment("n")
-            _ = try await client.set(["a": "v", "b": "v"])
-            _ = try await client.get(["a", "b"])
-            for try await _ in client.grep(GrepQuery("v")) {}
-            for try await _ in client.keys() {}
-            _ = try await client.delete(["a", "b"])
-            try await client.delete("k")
+            let strings = client.strings
+            try await strings.set("k", "v")
+            _ = try await strings.set("k", "w", if: .absent)
+            _ = try await strings.with(session: GrepvineSession()).get("k")
+            try await strings.setExpiration(of: "k", to: .after(.seconds(600)))
+            _ = try await strings.timeToLive(of: "k")
+            try await strings.update("k") { $0 }
+            try await strings.increment("n")
+            _ = try await strings.set(["a": "v", "b": "v"])
+            _ = try await strings.get(["a", "b"])
+            for try await _ in strings.grep(GrepQuery("v")) {}
+            for try await _ in strings.ids() {}
+            _ = try await strings.delete(["a", "b"])
+            try await strings.delete("k")
             _ = try await client.members()
         }
         #expect(
-            spans.joined(separator: " ") == "set set get expire ttl persist update increment"
-                + " setMany getMany grep keys deleteMany delete members")
+            spans.joined(separator: " ") == "set set get setExpiration timeToLive update"
+                + " increment setMany getMany grep keys deleteMany delete members")
     }
 
     @Test("failed keys of a batch, a closure's error and a bad pattern end their spans as errors")
     func errors() async throws {
         struct Refusal: Error {}
         try await withNode { client in
-            _ = try await client.set(["a": "v", "": "v"])
-            _ = try? await client.update("k") { _ in throw Refusal() }
-            _ = await thrown { for try await _ in client.grep(GrepQuery("(")) {} }
+            _ = try await client.strings.set(["a": "v", "": "v"])
+            _ = try? await client.strings.update("k") { _ in throw Refusal() }
+            _ = await thrown { for try await _ in client.strings.grep(GrepQuery("(")) {} }
         }
         #expect(spans == ["setMany bad-request", "update _OTHER", "grep bad-pattern"])
     }
@@ -78,7 +78,7 @@ struct ObservedOperationTests {
     func lease() async throws {
         try await withNode { client in
             _ = try await client.withLease("lock", ttl: .seconds(600)) { _ in
-                try await client.get("k")
+                try await client.strings.get("k")
             }
         }
         #expect(spans == ["acquireLease", "get", "releaseLease"])
@@ -88,7 +88,9 @@ struct ObservedOperationTests {
     func compute() async throws {
         try await withNode { client in
             for _ in 0..<3 {
-                _ = try await client.getOrCompute("k") { try await client.get("db")?.value ?? [1] }
+                _ = try await client.bytes.getOrCompute("k") {
+                    try await client.bytes.get("db") ?? [1]
+                }
             }
             #expect(spans == ["get", "getOrCompute", "getOrCompute", "getOrCompute"])
             #expect(await count("compute_hits_total", reaching: 2) == 2)
@@ -100,7 +102,9 @@ struct ObservedOperationTests {
     @Test("near-cache hits are counted but have no span")
     func nearCache() async throws {
         try await withNode(nearCache: .init(maxStaleness: .seconds(600))) { client in
-            while client.nearCacheStatistics?.hits ?? 0 < 3 { _ = try await client.get("k") }
+            while client.nearCacheStatistics?.hits ?? 0 < 3 {
+                _ = try await client.strings.get("k")
+            }
             let misses = client.nearCacheStatistics?.misses ?? 0
             #expect(spans == Array(repeating: "get", count: misses))
             #expect(await count("near_cache_hits_total", reaching: 3) == 3)

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTesting
 import GrepvineTransport
 import TestSupport
@@ -15,7 +15,7 @@ struct OwnerClusterTests {
             $0.node.limits.maxValueSize = maxValueSize
         } body: {
             let client = try $0.makeClient { $0.ownerTimeout = .seconds(2) }
-            try await client.set("warm", [1], consistency: .all)
+            try await client.bytes.with(consistency: .all).set("warm", [1])
             for address in $0.addresses { _ = try await client.settings(of: address) }
             try await body(client, $0)
         }
@@ -28,8 +28,8 @@ struct OwnerClusterTests {
             var last = GrepvineVersion.zero
             for number in 0..<60 {
                 let level: GrepvineConsistency = number % 2 == 0 ? .quorum : .all
-                let receipt = try await client.set(
-                    GrepvineKey("key-\(number)"), "value \(number)", consistency: level)
+                let receipt = try await client.strings.with(consistency: level).set(
+                    "key-\(number)", "value \(number)")
                 #expect(receipt.owners == 3 && receipt.acks >= (level == .all ? 3 : 2))
                 #expect(receipt.version > last)
                 last = receipt.version
@@ -38,24 +38,26 @@ struct OwnerClusterTests {
             // All versions have the same origin, so the client coordinated every write.
             #expect(origins.count == 1)
             let other = GrepvineClientConfiguration(proxy: cluster.servers[2].address)
-            try await withClient(other) { proxied in
+            try await withGrepvineClient(other) { proxied in
                 for number in 0..<60 {
                     let key = GrepvineKey("key-\(number)")
-                    let mine = try await client.get(key, consistency: .quorum)
-                    let theirs = try await proxied.get(key, consistency: .quorum)
-                    #expect(mine?.text == "value \(number)")
+                    let mine = try await client.strings.with(consistency: .quorum).entry(key)
+                    let theirs = try await proxied.strings.with(consistency: .quorum).entry(key)
+                    #expect(mine?.value == "value \(number)")
                     #expect(mine == theirs)
                 }
                 // Versions assigned by a node and by the client each supersede the other's earlier
                 // ones.
-                let above = try await proxied.set("key-1", "again", consistency: .quorum)
+                let above = try await proxied.strings.with(consistency: .quorum).set(
+                    "key-1", "again")
                 #expect(above.version > last)
-                let once = try await client.set("key-1", "and again", consistency: .quorum)
+                let once = try await client.strings.with(consistency: .quorum).set(
+                    "key-1", "and again")
                 #expect(once.version > above.version)
-                let text = try await proxied.get("key-1", consistency: .quorum)?.text
+                let text = try await proxied.strings.with(consistency: .quorum).get("key-1")
                 #expect(text == "and again")
             }
-            let none = try await client.get("none", consistency: .all)
+            let none = try await client.strings.with(consistency: .all).get("none")
             #expect(none == nil)
         }
     }
@@ -69,14 +71,15 @@ struct OwnerClusterTests {
                 let size = [10, 60_000, 300_000, 10, 10][number % 6]
                 let value = [UInt8](repeating: UInt8(number), count: size)
                 let past = GrepvineExpiration.at(SystemClock.wall() + .seconds(-10))
-                try await client.set(
-                    key, value, expiration: number % 6 == 3 ? past : .never, consistency: .all)
-                if number % 6 == 4 { try await client.delete(key, consistency: .all) }
+                try await client.bytes.with(consistency: .all).set(
+                    key, value, expiration: number % 6 == 3 ? past : .never)
+                if number % 6 == 4 { try await client.strings.with(consistency: .all).delete(key) }
                 if number % 6 < 3 { expected[key] = value }
             }
             for level in [GrepvineConsistency.one, .quorum, .all] {
-                let found = try await client.get(keys, consistency: level, timeout: .seconds(60))
-                #expect(keys.filter { found[$0]?.value != expected[$0] } == [])
+                let found = try await client.bytes.with(consistency: level, timeout: .seconds(60))
+                    .get(keys)
+                #expect(keys.filter { found[$0] != expected[$0] } == [])
             }
         }
     }
@@ -86,19 +89,21 @@ struct OwnerClusterTests {
         try await withCluster(maxValueSize: 1 << 20) { client, _ in
             for type in [
                 GrepvineContentType.chunkedHash, .chunkedList, .chunk, .commit, .metadataRecord,
+                .tag,
             ] {
+                let forger = client.keyspace(of: [UInt8].self, contentType: type)
                 // These take the three paths: through a node, batched and unbatched to the owners.
                 for (level, size) in [
                     (GrepvineConsistency.one, 1), (.quorum, 1), (.quorum, 200_000),
                 ] {
                     let value = [UInt8](repeating: 9, count: size)
                     let failure = await thrown {
-                        try await client.set("forged", value, contentType: type, consistency: level)
+                        try await forger.with(consistency: level).set("forged", value)
                     }
                     #expect(failure?.code == .badRequest)
                 }
             }
-            let entry = try await client.get("forged", consistency: .all)
+            let entry = try await client.bytes.with(consistency: .all).get("forged")
             #expect(entry == nil)
         }
     }
@@ -108,12 +113,12 @@ struct OwnerClusterTests {
         try await withCluster { client, _ in
             let value = [UInt8](repeating: 1, count: 1001)
             let failure = await thrown {
-                try await client.set("large", value, consistency: .quorum)
+                try await client.bytes.with(consistency: .quorum).set("large", value)
             }
             #expect(failure?.code == .tooLarge)
             #expect(failure?.isDefinite == true)
             #expect(failure?.message.contains("1000") == true)
-            let entry = try await client.get("large", consistency: .quorum)
+            let entry = try await client.strings.with(consistency: .quorum).get("large")
             #expect(entry == nil)
         }
     }
@@ -122,17 +127,18 @@ struct OwnerClusterTests {
     func oneStopped() async throws {
         try await withCluster { client, cluster in
             for number in 0..<30 {
-                try await client.set(
-                    GrepvineKey("key-\(number)"), "old \(number)", consistency: .all)
+                try await client.strings.with(consistency: .all).set(
+                    "key-\(number)", "old \(number)")
             }
             try await cluster.stop(1)
             for number in 0..<30 {
                 let key = GrepvineKey("key-\(number)")
-                let old = try await client.get(key, consistency: .quorum)?.text
+                let old = try await client.strings.with(consistency: .quorum).get(key)
                 #expect(old == "old \(number)")
-                let receipt = try await client.set(key, "new \(number)", consistency: .quorum)
+                let receipt = try await client.strings.with(consistency: .quorum).set(
+                    key, "new \(number)")
                 #expect(receipt.acks == 2 && receipt.owners == 3)
-                let new = try await client.get(key, consistency: .quorum)?.text
+                let new = try await client.strings.with(consistency: .quorum).get(key)
                 #expect(new == "new \(number)")
             }
         }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import Testing
 
@@ -10,18 +10,19 @@ struct PathTests {
         configuration.listenHost = FakeNode.unusedHost()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         try await withServer(configuration) { server in
-            try await withClient(.untimed(seeds: [server.address])) { client in
-                #expect(try await client.get("k", path: "$.n", as: Int.self) == nil)
-                try await client.set("k", #"{"n": 1, "old": 0}"#)
-                try await client.set("k", path: "$.s", json: "paid")
-                let version = try await client.merge("k", json: ["t": true])
-                #expect(try await client.get("k")?.version == version)
-                #expect(try await client.delete("k", path: "$.old") == 1)
-                #expect(try await client.increment("k", path: "$.n", by: 2) == [3])
-                #expect(try await client.get("k", path: "$.s", as: String.self) == ["paid"])
-                let failure = await thrown { try await client.set("k", path: "$.x.y", json: 1) }
+            try await withGrepvineClient(.untimed(seeds: [server.address])) { client in
+                let documents = client.strings
+                #expect(try await documents.get("k", path: "$.n", as: Int.self) == nil)
+                try await documents.set("k", #"{"n": 1, "old": 0}"#)
+                try await documents.set("k", path: "$.s", to: "paid")
+                let receipt = try await documents.merge("k", with: ["t": true])
+                #expect(try await documents.entry("k")?.version == receipt.version)
+                #expect(try await documents.delete("k", path: "$.old") == 1)
+                #expect(try await documents.increment("k", path: "$.n", by: 2) == [3])
+                #expect(try await documents.get("k", path: "$.s", as: String.self) == ["paid"])
+                let failure = await thrown { try await documents.set("k", path: "$.x.y", to: 1) }
                 #expect(failure?.code == .badRequest)
-                #expect(try await client.get("k")?.text == #"{"n": 3,"s":"paid","t":true}"#)
+                #expect(try await documents.get("k") == #"{"n": 3,"s":"paid","t":true}"#)
             }
         }
     }

@@ -1,8 +1,8 @@
-import GrepvineClient
+import Grepvine
 import Synchronization
 
 /// Hooks that record everything they receive.
-final class RecordingHooks: GrepvineLogger, GrepvineMetricsRecorder, GrepvineTracer {
+final class RecordingHooks: GrepvineMetricsRecorder, GrepvineTracer {
     struct EndedSpan: Sendable {
         var name: String
         var id: UInt64
@@ -34,7 +34,9 @@ final class RecordingHooks: GrepvineLogger, GrepvineMetricsRecorder, GrepvineTra
 
     init(minimum: GrepvineLogEvent.Level = .debug) { self.minimum = minimum }
 
-    var all: GrepvineHooks { GrepvineHooks(logger: self, metrics: self, tracer: self) }
+    var logger: GrepvineLogger { GrepvineLogger(minimum: minimum) { [events] in events.add($0) } }
+
+    var all: GrepvineHooks { GrepvineHooks(logger: logger, metrics: self, tracer: self) }
 
     /// Returns the updates of a client's series, named without its prefix and `client` label.
     func values(_ name: String, _ labels: String...) -> [Double] {
@@ -42,10 +44,6 @@ final class RecordingHooks: GrepvineLogger, GrepvineMetricsRecorder, GrepvineTra
             "grepvine_client_\(name){\((["client=client"] + labels).joined(separator: ","))}"
         return updates.all.filter { $0.series == series }.map(\.value)
     }
-
-    func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool { level >= minimum }
-
-    func log(_ event: GrepvineLogEvent) { events.add(event) }
 
     func makeCounter(_ name: String, labels: [(String, String)]) -> @Sendable (Int64) -> Void {
         let update = makeGauge(name, labels: labels)

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -9,8 +9,8 @@ struct RoutingTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let seeds = [FakeCluster.deadAddress(), cluster.nodes[0].address]
-        try await withClient(.untimed(seeds: seeds)) { client in
-            let text = try await client.get("k")?.text
+        try await withGrepvineClient(.untimed(seeds: seeds)) { client in
+            let text = try await client.strings.get("k")
             #expect(text == "n1")
         }
     }
@@ -20,8 +20,8 @@ struct RoutingTests {
         let cluster = try FakeCluster(1, host: "127.0.0.1")
         defer { cluster.stop() }
         let seed = GrepvineAddress(host: "localhost", port: cluster.nodes[0].address.port)
-        try await withClient(.untimed(seeds: [seed])) { client in
-            let text = try await client.get("k")?.text
+        try await withGrepvineClient(.untimed(seeds: [seed])) { client in
+            let text = try await client.strings.get("k")
             #expect(text == "n1")
         }
         // The seed resolved to the member's address, so its connection is reused.
@@ -40,8 +40,8 @@ struct RoutingTests {
                 cluster: "vines", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 1,
                 members: members, ownerTable: Array(repeating: 0, count: Partition.count)))
         cluster.nodes[0].onRequest(FakeCluster.script(cluster.nodes[0], topology))
-        try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
-            _ = try await client.get("k")
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[0]])) { client in
+            _ = try await client.strings.get("k")
             let failure = await thrown { try await client.members(of: stale) }
             #expect(failure?.message.contains("another member, n1") == true)
         }
@@ -51,11 +51,11 @@ struct RoutingTests {
     func owners() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: [cluster.seeds[2]])) { client in
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[2]])) { client in
             for index in 0..<60 {
                 let owner = index % 3
                 let key = cluster.key(ownedBy: owner, index)
-                let text = try await client.get(key)?.text
+                let text = try await client.strings.get(key)
                 #expect(text == "n\(owner + 1)")
             }
         }
@@ -67,11 +67,11 @@ struct RoutingTests {
     func singleFlight() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             await withTaskGroup { group in
                 for index in 0..<50 {
                     group.addTask {
-                        await thrown { try await client.get(GrepvineKey("k\(index)")) }
+                        await thrown { try await client.strings.get("k\(index)") }
                     }
                 }
                 for await failure in group { #expect(failure == nil) }
@@ -84,9 +84,9 @@ struct RoutingTests {
     func proxy() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
-        try await withClient(.untimed(proxy: cluster.seeds[1])) { client in
+        try await withGrepvineClient(.untimed(proxy: cluster.seeds[1])) { client in
             for owner in 0..<3 {
-                let text = try await client.get(cluster.key(ownedBy: owner))?.text
+                let text = try await client.strings.get(cluster.key(ownedBy: owner))
                 #expect(text == "n2")
             }
         }
@@ -102,13 +102,13 @@ struct RoutingTests {
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
             case .topology: .reply(.topology(exchange.header.epoch < 1 ? old : new))
-            default: .reply(.failure(GrepvineFailure(.notOwner, "moved", epoch: 2)))
+            default: .reply(.failure(GrepvineError(.notOwner, "moved", isDefinite: true, epoch: 2)))
             }
         }
-        try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
-            let text = try await client.get(key)?.text
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[0]])) { client in
+            let text = try await client.strings.get(key)
             #expect(text == "n2")
-            try await client.set(key, "v")
+            try await client.strings.set(key, "v")
         }
         #expect(cluster.nodes[0].dataRequests.count == 1)
         #expect(cluster.nodes[1].data.map(\.header.epoch) == [2, 2])
@@ -120,8 +120,8 @@ struct RoutingTests {
         defer { cluster.stop() }
         cluster.nodes[0].stop()
         await cluster.nodes[0].waitUntilStopped()
-        try await withClient(.untimed(seeds: [cluster.seeds[2]])) { client in
-            let text = try await client.get(cluster.key(ownedBy: 0))?.text
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[2]])) { client in
+            let text = try await client.strings.get(cluster.key(ownedBy: 0))
             #expect(text == "n2")
         }
     }
@@ -132,8 +132,8 @@ struct RoutingTests {
         defer { cluster.stop() }
         cluster.nodes[0].stop()
         await cluster.nodes[0].waitUntilStopped()
-        try await withClient(.untimed(seeds: [cluster.seeds[2]])) { client in
-            try await client.set(cluster.key(ownedBy: 0), "v")
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[2]])) { client in
+            try await client.strings.set(cluster.key(ownedBy: 0), "v")
         }
         #expect(cluster.nodes[1].dataRequests.count == 1)
     }
@@ -142,12 +142,14 @@ struct RoutingTests {
     func notReady() async throws {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
-        cluster.nodes[0].onRequest { _ in .reply(.failure(GrepvineFailure(.notReady, "starting"))) }
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        cluster.nodes[0].onRequest { _ in
+            .reply(.failure(GrepvineError.notApplied(.notReady, "starting")))
+        }
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let key = cluster.key(ownedBy: 0)
-            let text = try await client.get(key)?.text
+            let text = try await client.strings.get(key)
             #expect(text == "n2")
-            try await client.set(key, "v")
+            try await client.strings.set(key, "v")
         }
     }
 
@@ -155,7 +157,7 @@ struct RoutingTests {
     func settings() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
-        try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
+        try await withGrepvineClient(.untimed(seeds: [cluster.seeds[0]])) { client in
             for node in cluster.nodes {
                 let settings = try await client.settings(of: node.address)
                 #expect(settings.map(\.value) == [node.name])

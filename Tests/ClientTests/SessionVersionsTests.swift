@@ -1,6 +1,6 @@
 import Testing
 
-@testable import GrepvineClient
+@testable import Grepvine
 
 @Suite("Session version tracking (R4)")
 struct SessionVersionsTests {

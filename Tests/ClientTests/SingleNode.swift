@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 
 /// Runs `body` with a client of a new single-node cluster in this process.
@@ -14,7 +14,7 @@ func withSingleNode(
     try await withServer(node) { server in
         var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
         configuration.maxInFlight = maxInFlight
-        try await withClient(configuration, body)
+        try await withGrepvineClient(configuration, body)
     }
 }
 

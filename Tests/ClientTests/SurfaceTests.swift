@@ -93,7 +93,7 @@ struct SurfaceTests {
             to: web, ["-parse-as-library", "-module-name", "Web", "-emit-module", "-o", module])
         #expect(made == "")
         let uses = Self.names.map { "func use(_ value: \($0)) {}" }
-        let imports = "import GrepvineClient\nimport GrepvineServer\nimport Web\n"
+        let imports = "import Grepvine\nimport GrepvineServer\nimport Web\n"
         let application = try write(imports + uses.joined(separator: "\n"), "Application.swift")
         #expect(
             try await compilerErrors(to: application, ["-typecheck", "-parse-as-library"]) == "")

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Synchronization
 import Testing
@@ -32,7 +32,7 @@ struct TopologyChangeTests {
     func newerEpoch() async throws {
         try await owners.withOwners(greeting: .welcome()) { client, cluster in
             for node in cluster.nodes { node.onOwnerFrame { _ in .write(.accepted, epoch: 2) } }
-            try await client.set(key, [1], consistency: .quorum)
+            try await client.bytes.with(consistency: .quorum).set(key, [1])
             #expect(owners.coordinatedRequests(cluster).isEmpty)
         }
     }
@@ -47,8 +47,8 @@ struct TopologyChangeTests {
                 draft.settings.values = ["read-consistency": read, "write-consistency": write]
                 topology = draft.build()
                 try await announce(topology, by: cluster.nodes[0], to: client)
-                #expect(try await client.set(key, [1]).acks == acks)
-                #expect(try await client.get(key)?.mayBeStale == (read == "one"))
+                #expect(try await client.bytes.set(key, [1]).acks == acks)
+                #expect(try await client.bytes.entry(key)?.mayBeStale == (read == "one"))
             }
             #expect(owners.coordinatedRequests(cluster).isEmpty)
         }
@@ -59,12 +59,12 @@ struct TopologyChangeTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let node = cluster.nodes[0]
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            try await client.delete(key)
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
+            try await client.strings.delete(key)
             node.isForming.store(true, ordering: .relaxed)
             node.closeConnections()
             while node.requests.all.count(where: \.isTopology) < 2 {
-                _ = try? await client.delete(key)
+                _ = try? await client.strings.delete(key)
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
@@ -76,7 +76,7 @@ struct TopologyChangeTests {
             for node in cluster.nodes {
                 node.onOwnerFrame { _ in .write(.notOwner(epoch: 2), epoch: 2) }
             }
-            try await client.set(key, [1], consistency: .quorum)
+            try await client.bytes.with(consistency: .quorum).set(key, [1])
             #expect(
                 owners.coordinatedRequests(cluster) == [
                     .set(key, value: [1], .bytes, .never, .quorum, retrying: nil)
@@ -94,11 +94,11 @@ struct TopologyChangeTests {
             let move = PartitionMove(source: cluster.nodes[0].id, destination: nil)
             draft.begin(move, of: Partition(of: key))
             try await announce(draft.build(), by: cluster.nodes[0], to: client)
-            try await client.set(key, [1], consistency: .quorum)
-            _ = try await client.get(key, consistency: .quorum)
+            try await client.bytes.with(consistency: .quorum).set(key, [1])
+            _ = try await client.strings.with(consistency: .quorum).get(key)
             #expect(owners.coordinatedRequests(cluster).count == 2)
             #expect(cluster.nodes.flatMap(owners.frames).isEmpty)
-            _ = try await client.get("other", consistency: .quorum)
+            _ = try await client.strings.with(consistency: .quorum).get("other")
             let sent = cluster.nodes.flatMap(\.ownerFrames.all).map(\.body)
             #expect(sent.contains(.read("other", wantsValue: true)), "other partitions stay direct")
         }
@@ -109,7 +109,7 @@ struct TopologyChangeTests {
         try await owners.withOwners { client, cluster in
             let nodes = owners.ownersInOrder(cluster)
             nodes[0].onOwnerFrame { _ in .noReply }
-            async let entry = client.get(FanOutTests.key, consistency: .quorum)
+            async let entry = client.strings.with(consistency: .quorum).get(FanOutTests.key)
             await nodes[0].ownerFrames.first {
                 $0.contains { $0.body == .read(FanOutTests.key, wantsValue: true) }
             }
@@ -133,7 +133,9 @@ struct TopologyChangeTests {
                 }
             }
             let start = SystemClock.instant()
-            while fetches.all.count < 6 { try await client.set(key, [1], consistency: .all) }
+            while fetches.all.count < 6 {
+                try await client.bytes.with(consistency: .all).set(key, [1])
+            }
             #expect(SystemClock.instant() - start >= .milliseconds(400))
         }
     }
@@ -144,12 +146,14 @@ struct TopologyChangeTests {
         defer { cluster.stop() }
         var members = cluster.nodes.map(\.member)
         members[0].state = .leaving
-        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+        try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             for seed in cluster.seeds { _ = try await client.settings(of: seed) }
             try await announce(try topology(2, members), by: cluster.nodes[0], to: client)
             for _ in 0..<20 {
-                let (entry, settings) = (try await client.get(key), try await client.settings())
-                #expect(entry?.text == "n2" && settings.map(\.value) == ["n2"])
+                let (text, settings) = (
+                    try await client.strings.get(key), try await client.settings()
+                )
+                #expect(text == "n2" && settings.map(\.value) == ["n2"])
             }
         }
     }
@@ -162,13 +166,13 @@ struct TopologyChangeTests {
         let last = try topology(9, [successor.member])
         seed.onRequest(FakeCluster.script(seed, try topology(1, [seed.member])))
         successor.onRequest(FakeCluster.script(successor, last))
-        try await withClient(.untimed(seeds: [seed.address])) { client in
-            let first = try await client.get(key)
-            #expect(first?.text == "n1")
+        try await withGrepvineClient(.untimed(seeds: [seed.address])) { client in
+            let first = try await client.strings.get(key)
+            #expect(first == "n1")
             seed.announce(last)
             await seed.closed.count(1)
-            let (entry, settings) = (try await client.get(key), try await client.settings())
-            #expect(entry?.text == "n2" && settings.map(\.value) == ["n2"])
+            let (text, settings) = (try await client.strings.get(key), try await client.settings())
+            #expect(text == "n2" && settings.map(\.value) == ["n2"])
             #expect(seed.hellos.all.count == 1)
         }
     }
@@ -188,8 +192,8 @@ struct TopologyChangeTests {
                 .hits(GrepBatch(stream: 5, hits: [hit], summary: number == 4 ? GrepSummary() : nil))
             )
         }
-        try await withClient(.untimed(seeds: [seed.address])) { client in
-            var events = client.grep(GrepQuery("x")).makeAsyncIterator()
+        try await withGrepvineClient(.untimed(seeds: [seed.address])) { client in
+            var events = client.strings.grep(GrepQuery("x")).makeAsyncIterator()
             _ = try await events.next()
             await batches.count(2)
             seed.announce(try topology(9, [successor.member]))

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -19,9 +19,9 @@ struct TracingTests {
         var configuration = GrepvineClientConfiguration.untimed(
             seeds: cluster.seeds, cluster: "vines")
         configuration.hooks.tracer = hooks
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             try await RecordingHooks.$traceFlags.withValue(nil) {
-                _ = try await client.get("first")
+                _ = try await client.strings.get("first")
                 for node in cluster.nodes { _ = try await client.settings(of: node.address) }
             }
             try await body(client, cluster)
@@ -35,7 +35,7 @@ struct TracingTests {
     @Test("a read of several keys is one span, which all of its requests carry")
     func batch() async throws {
         try await withOwners { client, cluster in
-            _ = try await client.get(["a", "b", "c"])
+            _ = try await client.strings.get(["a", "b", "c"])
             let traced = cluster.nodes.flatMap(\.requests.all).filter { $0.header.trace != .none }
             #expect(traced.map(\.header.trace) == Array(repeating: Self.context(span: 1), count: 3))
             let expected: [String: GrepvineSpanAttribute] = [
@@ -51,8 +51,8 @@ struct TracingTests {
     @Test("direct requests of a sampled span leave the batch and carry its context")
     func direct() async throws {
         try await withOwners { client, cluster in
-            try await client.set(FanOutTests.key, "purple", consistency: .all)
-            _ = try await client.get(FanOutTests.key, consistency: .all)
+            try await client.strings.with(consistency: .all).set(FanOutTests.key, "purple")
+            _ = try await client.strings.with(consistency: .all).get(FanOutTests.key)
             for node in cluster.nodes {
                 let traces = node.ownerFrames.all.map(\.header.trace)
                 #expect(traces == [Self.context(span: 1), Self.context(span: 2)])
@@ -65,8 +65,8 @@ struct TracingTests {
     func unsampled() async throws {
         try await withOwners { client, cluster in
             try await RecordingHooks.$traceFlags.withValue("00") {
-                try await client.set(FanOutTests.key, "purple", consistency: .all)
-                _ = try await client.get(FanOutTests.key, consistency: .all)
+                try await client.strings.with(consistency: .all).set(FanOutTests.key, "purple")
+                _ = try await client.strings.with(consistency: .all).get(FanOutTests.key)
             }
             for node in cluster.nodes {
                 #expect(node.ownerFrames.all.map(\.header.trace) == [.none, .none])
@@ -79,9 +79,9 @@ struct TracingTests {
     @Test("the span of a failed or cancelled operation names the error")
     func failures() async throws {
         try await withOwners { client, cluster in
-            _ = try? await client.increment("k")
+            _ = try? await client.strings.increment("k")
             cluster.holdData()
-            let read = Task { try await client.get("k") }
+            let read = Task { try await client.strings.get("k") }
             read.cancel()
             _ = await read.result
             #expect(

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import Testing
 
@@ -23,7 +23,7 @@ struct ZoneRoutingTests {
         }
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.zone = zone
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             for node in cluster.nodes { _ = try await client.settings(of: node.address) }
             try await body(client, cluster)
         }
@@ -34,8 +34,8 @@ struct ZoneRoutingTests {
         arguments: [nil, GrepvineConsistency.one, .localQuorum, .quorum])
     func reads(level: GrepvineConsistency?) async throws {
         try await withZones(client: "c") { client, cluster in
-            let entry = try await client.get("k", consistency: level)
-            #expect(entry?.text == cluster.nodes[2].name)
+            let text = try await client.strings.with(consistency: level).get("k")
+            #expect(text == cluster.nodes[2].name)
         }
     }
 
@@ -43,9 +43,11 @@ struct ZoneRoutingTests {
     func confined() async throws {
         try await withZones(client: "c") { client, cluster in
             cluster.nodes[2].onRequest { _ in
-                .reply(.failure(GrepvineFailure(.notReady, "starting")))
+                .reply(.failure(GrepvineError.notApplied(.notReady, "starting")))
             }
-            let failure = await thrown { try await client.get("k", consistency: .localQuorum) }
+            let failure = await thrown {
+                try await client.strings.with(consistency: .localQuorum).get("k")
+            }
             #expect(failure?.code == .notReady)
             let forwarded = cluster.nodes.map {
                 $0.dataRequests.contains(.get("k", .localQuorum))
@@ -57,7 +59,7 @@ struct ZoneRoutingTests {
     @Test("LOCAL_QUORUM becomes QUORUM if the client's zone has no owner")
     func fallback() async throws {
         try await withZones(client: "d") { client, cluster in
-            _ = try await client.delete("k", consistency: .localQuorum)
+            _ = try await client.strings.with(consistency: .localQuorum).delete("k")
             #expect(cluster.nodes.flatMap(\.dataRequests).contains(.delete("k", .quorum)))
         }
     }

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -123,11 +123,11 @@ extension ClusterTests {
                     for worker in 0..<4 {
                         let configuration = worker == 0 ? cluster.direct : cluster.proxy(worker % 3)
                         group.addTask {
-                            try await withClient(configuration) { client in
+                            try await withGrepvineClient(configuration) { client in
                                 for round in 0..<10 {
-                                    try await client.increment("count", by: 2)
-                                    try await client.update("list") { entry in
-                                        (entry?.value ?? []) + Array("\(worker).\(round) ".utf8)
+                                    try await client.strings.increment("count", by: 2)
+                                    try await client.strings.update("list") {
+                                        ($0 ?? "") + "\(worker).\(round) "
                                     }
                                     try await client.withLease("one", ttl: .seconds(600)) {
                                         held.enter($0.token)

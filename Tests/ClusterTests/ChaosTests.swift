@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -39,8 +39,10 @@ extension ClusterTests {
         /// Returns the liveness of each member, by name, as one node sees it.
         private static func states(
             _ cluster: ProcessCluster, _ index: Int
-        ) async throws -> [String: GrepvineMember.Liveness] {
-            let members = try await withClient(cluster.proxy(index)) { try await $0.members() }
+        ) async throws -> [String: MemberStatus.Liveness] {
+            let members = try await withGrepvineClient(cluster.proxy(index)) {
+                try await $0.memberStatuses()
+            }
             return Dictionary(uniqueKeysWithValues: members.map { ($0.name, $0.liveness) })
         }
 

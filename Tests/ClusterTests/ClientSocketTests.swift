@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import GrepvineTransport
 import Testing
@@ -26,15 +26,15 @@ extension ClusterTests {
                     direct.tls = .client(directory: certificates)
                     proxy.tls = direct.tls
                 }
-                try await withClient(direct) { client in
+                try await withGrepvineClient(direct) { client in
                     try await transfer(client)
                     try await search(client)
                 }
-                try await withClient(proxy) { client in
+                try await withGrepvineClient(proxy) { client in
                     try await cancel(client, cluster)
                     try await cluster.restart(0)
                     try await eventually("the client reconnects") {
-                        try await client.get("doc/7")?.text == "needle 7"
+                        try await client.strings.get("doc/7") == "needle 7"
                     }
                 }
             }
@@ -48,40 +48,42 @@ extension ClusterTests {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for number in 0..<100 {
                     group.addTask {
-                        try await client.set("doc/\(number)", "needle \(number)")
-                        #expect(try await client.get("doc/\(number)")?.text == "needle \(number)")
+                        try await client.strings.set("doc/\(number)", "needle \(number)")
+                        #expect(try await client.strings.get("doc/\(number)") == "needle \(number)")
                     }
                 }
                 try await group.waitForAll()
             }
             try await eventually("the large value is stored") {
-                try await client.set("large", large)
-                return try await client.get("large").map { Data($0.value) } == Data(large)
+                try await client.bytes.set("large", large)
+                return try await client.bytes.get("large").map { Data($0) } == Data(large)
             }
-            try await client.delete("large")
+            try await client.strings.delete("large")
         }
 
         private func search(_ client: GrepvineClient) async throws {
             try await eventually("every document is found") {
                 var hits = 0
-                for try await case .hit in client.grep(GrepQuery("needle [0-9]+")) { hits += 1 }
+                for try await case .hit in client.strings.grep(GrepQuery("needle [0-9]+")) {
+                    hits += 1
+                }
                 return hits == 100
             }
         }
 
         /// Cancels a call that waits for a stopped node, and then uses the same connection.
         private func cancel(_ client: GrepvineClient, _ cluster: ProcessCluster) async throws {
-            #expect(try await client.get("doc/1")?.text == "needle 1")
+            #expect(try await client.strings.get("doc/1") == "needle 1")
             cluster.pause(0)
             try await eventually("the node has stopped") { try cluster.process(0).isStopped }
-            let call = Task { try await client.get("doc/2") }
+            let call = Task { try await client.strings.get("doc/2") }
             // A stopped node cannot report the request's arrival. The delay only makes it likely
             // that the request was sent; the expectations hold in both cases.
             try await Task.sleep(for: .milliseconds(20))
             call.cancel()
             await #expect(throws: CancellationError.self) { try await call.value }
             cluster.resume(0)
-            #expect(try await client.get("doc/3")?.text == "needle 3")
+            #expect(try await client.strings.get("doc/3") == "needle 3")
         }
     }
 }

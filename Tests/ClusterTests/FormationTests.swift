@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -18,7 +18,9 @@ extension ClusterTests {
                     var topologies: Set<Topology> = []
                     for index in 0..<count {
                         topologies.insert(
-                            try await withClient(cluster.proxy(index)) { try await $0.topology() })
+                            try await withGrepvineClient(cluster.proxy(index)) {
+                                try await $0.topology()
+                            })
                     }
                     try #require(topologies.count == 1)
                     try #require(topologies.first?.members.count == count)
@@ -84,7 +86,9 @@ extension ClusterTests {
                     return after.id == before.id && after.bootEpoch > before.bootEpoch
                         && after.liveness == .alive
                 }
-                let count = try await withClient(cluster.proxy(0)) { try await $0.members().count }
+                let count = try await withGrepvineClient(cluster.proxy(0)) {
+                    try await $0.members().count
+                }
                 try #require(count == 3)
             }
         }
@@ -99,7 +103,9 @@ extension ClusterTests {
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
-                let before = try await withClient(cluster.proxy(0)) { try await $0.topology() }
+                let before = try await withGrepvineClient(cluster.proxy(0)) {
+                    try await $0.topology()
+                }
                 let id = try cluster.redis(0).call("CLUSTER", "MYID").text
                 for index in 0..<3 { cluster.kill9(index) }
                 // Restart under another name and without seeds, so only the directory identifies
@@ -110,7 +116,9 @@ extension ClusterTests {
                 try await eventually("the node is up") {
                     try cluster.http(0, "/livez").status == 200
                 }
-                let after = try await withClient(cluster.proxy(0)) { try await $0.topology() }
+                let after = try await withGrepvineClient(cluster.proxy(0)) {
+                    try await $0.topology()
+                }
                 try #require(after == before)
                 try #require(try cluster.redis(0).call("CLUSTER", "MYID").text == id)
             }
@@ -190,9 +198,9 @@ extension ClusterTests {
                 // An RPC client that names the wrong cluster is rejected too.
                 var wrong = cluster.proxy(0)
                 wrong.cluster = "pears"
-                try await withClient(wrong) { client in
-                    let failure = await #expect(throws: GrepvineFailure.self) {
-                        try await client.get("k")
+                try await withGrepvineClient(wrong) { client in
+                    let failure = await #expect(throws: GrepvineError.self) {
+                        try await client.strings.get("k")
                     }
                     #expect(failure?.code == .wrongCluster)
                     #expect(failure?.message.contains("apples") == true)
@@ -207,8 +215,10 @@ extension ClusterTests {
 
         private static func member(
             _ cluster: ProcessCluster, _ name: String, seenBy index: Int
-        ) async throws -> GrepvineMember {
-            let members = try await withClient(cluster.proxy(index)) { try await $0.members() }
+        ) async throws -> MemberStatus {
+            let members = try await withGrepvineClient(cluster.proxy(index)) {
+                try await $0.memberStatuses()
+            }
             return try #require(members.first { $0.name == name })
         }
     }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -37,14 +37,14 @@ extension ClusterTests {
             }
         }
 
-        /// Writes every key through the session and returns the versions written.
+        /// Writes every key and returns the versions written.
         private static func write(
-            _ text: String, _ session: GrepvineSession, _ level: GrepvineConsistency
+            _ text: String, _ strings: GrepvineKeyspace<String>, _ level: GrepvineConsistency
         ) async throws -> [GrepQuery.KeyVersion] {
             var seen: [GrepQuery.KeyVersion] = []
             for key in keys {
-                let receipt = try await session.set(
-                    GrepvineKey(key), "\(text) needle of \(key)\n", consistency: level)
+                let receipt = try await strings.with(consistency: level).set(
+                    key, "\(text) needle of \(key)\n")
                 seen.append(GrepQuery.KeyVersion(GrepvineKey(key), receipt.version))
             }
             return seen
@@ -80,22 +80,22 @@ extension ClusterTests {
             // No node is declared dead, so the partition goes unnoticed by the failure detector.
             let quiet = ["--gossip-probe-interval", "60s"]
             try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
-                try await withClient(cluster.proxy(0)) { client in
-                    _ = try await Self.write("old", client.session(), .all)
+                try await withGrepvineClient(cluster.proxy(0)) { client in
+                    _ = try await Self.write("old", client.strings, .all)
                 }
                 for peer in ["n1", "n2"] {
                     try await Self.chaos(cluster, 2, ["partition", "--peer", peer])
                 }
-                let seen = try await withClient(cluster.proxy(0)) { client in
-                    try await Self.write("new", client.session(), .quorum)
+                let seen = try await withGrepvineClient(cluster.proxy(0)) { client in
+                    try await Self.write("new", client.strings, .quorum)
                 }
                 // n1 knows which writes n3 missed; n2 does not.
                 try await Self.healStaleOwner(cluster)
                 let named = try await Self.grep(cluster, 1, atLeast: seen)
                 try #require(named.code == 0 && named.lines == Self.allNew.map { $0[...] })
                 try Self.expectNew(cluster, 1, atLeast: seen)
-                try await withClient(cluster.proxy(1)) { client in
-                    let session = client.session()
+                try await withGrepvineClient(cluster.proxy(1)) { client in
+                    let session = client.strings.with(session: GrepvineSession())
                     var query = GrepQuery("[a-z]+ needle")
                     query.atLeast = seen
                     let allNew = Self.keys.map { "new needle of \($0)" }
@@ -113,17 +113,17 @@ extension ClusterTests {
         func quorum() async throws {
             let quiet = ["--gossip-probe-interval", "60s"]
             try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
-                try await withClient(cluster.proxy(0)) { client in
-                    _ = try await Self.write("old", client.session(), .all)
+                try await withGrepvineClient(cluster.proxy(0)) { client in
+                    _ = try await Self.write("old", client.strings, .all)
                     for peer in ["n1", "n2"] {
                         try await Self.chaos(cluster, 2, ["partition", "--peer", peer])
                     }
-                    _ = try await Self.write("new", client.session(), .quorum)
+                    _ = try await Self.write("new", client.strings, .quorum)
                     // At QUORUM, n2 would propose some of the deletes, and later tell n3 that it
                     // has missed them. At ONE they are plain writes, which the reads complete.
                     for key in Self.keys.dropFirst(10) {
-                        try await client.delete(GrepvineKey(key), consistency: .one)
-                        _ = try await client.get(GrepvineKey(key), consistency: .quorum)
+                        try await client.strings.with(consistency: .one).delete(key)
+                        _ = try await client.strings.with(consistency: .quorum).get(key)
                     }
                 }
                 try await Self.healStaleOwner(cluster)
@@ -138,10 +138,10 @@ extension ClusterTests {
                 try #require(found == Array(Self.keys.prefix(10)), "\(reply)")
                 let body = try cluster.http(1, "/v1/grep?pattern=needle&consistency=quorum").body
                 try #require(body.contains("\"documents\":10,") && !body.contains("old"), "\(body)")
-                try await withClient(cluster.proxy(1)) { client in
-                    var query = GrepQuery("old needle")
-                    query.consistency = .quorum
-                    try #require(try await Self.found(client.grep(query)) == [])
+                try await withGrepvineClient(cluster.proxy(1)) { client in
+                    let stream = client.strings.with(consistency: .quorum).grep(
+                        GrepQuery("old needle"))
+                    try #require(try await Self.found(stream) == [])
                 }
                 // n3 was stale throughout.
                 try await Self.expectOldValues(cluster)
@@ -166,8 +166,8 @@ extension ClusterTests {
         @Test("a session's grep sees its own writes; a stale result is marked incomplete (G4)")
         func stale() async throws {
             try await ProcessCluster.run(arguments: Self.withoutRepair) { cluster in
-                let seen = try await withClient(cluster.proxy(0)) { client in
-                    let session = client.session()
+                let seen = try await withGrepvineClient(cluster.proxy(0)) { client in
+                    let session = client.strings.with(session: GrepvineSession())
                     _ = try await Self.write("old", session, .all)
                     try await Self.chaos(cluster, 2, ["partition"])
                     for index in 0..<3 {

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -52,14 +52,14 @@ extension ClusterTests {
         @Test("hints also cover writes that a client coordinates itself (H1)")
         func client() async throws {
             try await ProcessCluster.run(arguments: Self.arguments) { cluster in
-                try await withClient(cluster.direct) { client in
+                try await withGrepvineClient(cluster.direct) { client in
                     for server in cluster.direct.seeds { _ = try await client.settings(of: server) }
-                    _ = try await client.set("first", "v", consistency: .all)
+                    _ = try await client.strings.with(consistency: .all).set("first", "v")
                     cluster.pause(2)
                     defer { cluster.resume(2) }
                     for key in 0..<50 {
-                        try await client.set(
-                            GrepvineKey("k:\(key)"), "\(key)", consistency: .quorum)
+                        try await client.strings.with(consistency: .quorum).set(
+                            "k:\(key)", "\(key)")
                     }
                     try await eventually("the other owners store hints") {
                         try Self.metric(cluster, 0, "hints ") + Self.metric(cluster, 1, "hints ")

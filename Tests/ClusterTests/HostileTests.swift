@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -86,8 +86,8 @@ extension ClusterTests {
                 #expect(reply == "-ERR max number of clients reached\r\n")
                 for _ in 0..<100 { #expect(try cluster.http(0, "/livez").status == 200) }
                 let seeds = [GrepvineAddress(host: "127.0.0.1", port: cluster.plans[0].port)]
-                try await withClient(GrepvineClientConfiguration(seeds: seeds)) { client in
-                    try await client.set("k", "v")
+                try await withGrepvineClient(GrepvineClientConfiguration(seeds: seeds)) { client in
+                    try await client.strings.set("k", "v")
                 }
                 #expect(try idle[0].call("GET", "k").text == "v")
             }

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import TestSupport
 import Testing
@@ -48,7 +48,7 @@ extension ClusterTests {
         @Test("an import survives SIGINT, SIGKILL and the loss of a node, in the order of lines")
         func resumes() async throws {
             try await ProcessCluster.run { cluster in
-                try await withClient(cluster.proxy(0)) { client in
+                try await withGrepvineClient(cluster.proxy(0)) { client in
                     try await eventually("jobs are available") {
                         try await client.jobs(.list).jobs.isEmpty
                     }
@@ -91,7 +91,7 @@ extension ClusterTests {
         @Test("cancelling the job stops its importer")
         func cancelled() async throws {
             try await ProcessCluster.run(1) { cluster in
-                try await withClient(cluster.proxy(0)) { client in
+                try await withGrepvineClient(cluster.proxy(0)) { client in
                     let importer = try Self.start(cluster, log: "importer")
                     try await Self.suspend(importer, client)
                     _ = try await client.job(.cancel(Self.job(client).id))

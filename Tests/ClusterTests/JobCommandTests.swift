@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -19,9 +19,9 @@ extension ClusterTests {
                     try #require(result.code == code, "\(line): \(result.output)")
                     return result.output
                 }
-                try await withClient(cluster.proxy(0)) { client in
+                try await withGrepvineClient(cluster.proxy(0)) { client in
                     for index in 0..<100 {
-                        try await client.set("key\(index)", index < 60 ? "needle" : "hay")
+                        try await client.strings.set("key\(index)", index < 60 ? "needle" : "hay")
                     }
                 }
                 // A new cluster keeps system records once it has its first settings.
@@ -35,9 +35,10 @@ extension ClusterTests {
                 #expect(done.contains("completed: 60 of 60 documents deleted"))
                 _ = try await tool("grep needle --consistency quorum", at: 1, exits: 1)
 
-                try await withClient(cluster.proxy(0)) { client in
-                    _ = try await client.set("xz", "/Td6WFoAAATm1rRGAgAhARYAAAB0L+WjAQAFbmVl")
-                    _ = try await client.set("plain", "needle")
+                try await withGrepvineClient(cluster.proxy(0)) { client in
+                    _ = try await client.strings.set(
+                        "xz", "/Td6WFoAAATm1rRGAgAhARYAAAB0L+WjAQAFbmVl")
+                    _ = try await client.strings.set("plain", "needle")
                 }
                 _ = try await tool("grep needle --delete --dry-run", exits: 3)
                 let partial = try await tool("grep needle --delete --yes", exits: 3)

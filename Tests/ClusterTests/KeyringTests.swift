@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -54,7 +54,7 @@ extension ClusterTests {
         private static func report(_ cluster: ProcessCluster, _ node: Int) async throws
             -> KeyringReport
         {
-            try await withClient(cluster.proxy(node)) { try await $0.keyring() }
+            try await withGrepvineClient(cluster.proxy(node)) { try await $0.keyring() }
         }
 
         /// The sum over all samples of a metric.
@@ -158,14 +158,16 @@ extension ClusterTests {
 
         private static func member(
             _ cluster: ProcessCluster, _ name: String, seenBy index: Int
-        ) async throws -> GrepvineMember? {
-            let members = try await withClient(cluster.proxy(index)) { try await $0.members() }
+        ) async throws -> MemberStatus? {
+            let members = try await withGrepvineClient(cluster.proxy(index)) {
+                try await $0.memberStatuses()
+            }
             return members.first { $0.name == name }
         }
 
         private static func liveness(
             _ cluster: ProcessCluster, _ name: String, seenBy index: Int
-        ) async throws -> GrepvineMember.Liveness? {
+        ) async throws -> MemberStatus.Liveness? {
             try await member(cluster, name, seenBy: index)?.liveness
         }
 

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import Testing
 
 extension ClusterTests {
@@ -106,8 +106,8 @@ extension ClusterTests {
 
         private static func members(
             _ cluster: ProcessCluster, _ index: Int
-        ) async throws -> [GrepvineMember] {
-            try await withClient(cluster.proxy(index)) { try await $0.members() }
+        ) async throws -> [MemberStatus] {
+            try await withGrepvineClient(cluster.proxy(index)) { try await $0.memberStatuses() }
         }
     }
 }

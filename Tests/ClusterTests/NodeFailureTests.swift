@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import Testing
@@ -130,16 +130,16 @@ extension ClusterTests {
         @Test("retrying a write with an unknown outcome applies it only once (W4)")
         func retried() async throws {
             try await ProcessCluster.run { cluster in
-                try await withClient(cluster.proxy(0)) { client in
+                try await withGrepvineClient(cluster.proxy(0)) { client in
                     // On a busy machine the client may time out before the node's error arrives.
                     let failure = try await eventually("the node reports a timeout") {
-                        () async throws -> GrepvineFailure? in
-                        _ = try await client.set("probe", [0], consistency: .all)
+                        () async throws -> GrepvineError? in
+                        _ = try await client.bytes.with(consistency: .all).set("probe", [0])
                         for index in [1, 2] { cluster.pause(index) }
                         defer { for index in [1, 2] { cluster.resume(index) } }
-                        let failure = await #expect(throws: GrepvineFailure.self) {
-                            try await client.set(
-                                "k", [1], consistency: .quorum, timeout: .seconds(1))
+                        let failure = await #expect(throws: GrepvineError.self) {
+                            try await client.bytes.with(consistency: .quorum, timeout: .seconds(1))
+                                .set("k", [1])
                         }
                         return failure?.version == nil ? nil : failure
                     }
@@ -147,19 +147,19 @@ extension ClusterTests {
                     let version = try #require(failure.version)
                     #expect(failure.message.contains("\(version)"))
                     let retry: @Sendable () async throws -> GrepvineWriteReceipt = {
-                        try await client.set(
-                            "k", [1], consistency: .all, retrying: version)
+                        try await client.bytes.with(consistency: .all).set(
+                            "k", [1], retrying: version)
                     }
                     try await eventually("the retry reaches all owners") {
                         let receipt = try? await retry()
                         return receipt?.version == version && receipt?.acks == 3
                     }
-                    let newer = try await client.set("k", [2], consistency: .all)
+                    let newer = try await client.bytes.with(consistency: .all).set("k", [2])
                     #expect(newer.version > version)
                     // The retry keeps its original version, so it does not overwrite the newer
                     // write.
                     #expect(try await retry().version == version)
-                    #expect(try await client.get("k", consistency: .all)?.value == [2])
+                    #expect(try await client.bytes.with(consistency: .all).get("k") == [2])
                 }
             }
         }
@@ -169,20 +169,20 @@ extension ClusterTests {
             try await ProcessCluster.run { cluster in
                 cluster.kill9(1)
                 cluster.kill9(2)
-                try await withClient(cluster.proxy(0)) { client in
+                try await withGrepvineClient(cluster.proxy(0)) { client in
                     try await eventually("the surviving node declares both peers dead") {
                         let seen = try await client.members()
-                        return seen.count { $0.liveness == .dead } == 2
+                        return seen.count { $0.liveness == "dead" } == 2
                     }
-                    let failure = await #expect(throws: GrepvineFailure.self) {
-                        try await client.set("k", "v", consistency: .quorum)
+                    let failure = await #expect(throws: GrepvineError.self) {
+                        try await client.strings.with(consistency: .quorum).set("k", "v")
                     }
                     // A write that waited for its deadline would fail as an indefinite timeout.
                     #expect(failure?.code == .unavailable)
                     #expect(failure?.isDefinite == true)
                     #expect(failure?.message.contains("n2") == true)
                     #expect(failure?.message.contains("n3") == true)
-                    let receipt = try await client.set("k", "v", consistency: .one)
+                    let receipt = try await client.strings.with(consistency: .one).set("k", "v")
                     #expect(receipt.acks == 1)
                     #expect(receipt.owners == 3)
                 }
@@ -195,11 +195,11 @@ extension ClusterTests {
             on indices: [Int] = [0, 1, 2]
         ) async throws {
             for index in indices {
-                try await withClient(cluster.proxy(index)) { client in
+                try await withGrepvineClient(cluster.proxy(index)) { client in
                     for key in 0..<count where key % indices.count == indices.firstIndex(of: index)
                     {
-                        let receipt = try await client.set(
-                            GrepvineKey("\(kind):\(key)"), "\(kind) \(key)", consistency: .quorum)
+                        let receipt = try await client.strings.with(consistency: .quorum).set(
+                            "\(kind):\(key)", "\(kind) \(key)")
                         try #require(receipt.owners == 3)
                         try #require(acks.contains(receipt.acks))
                     }

@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import GrepvineClient
+import Grepvine
 import Testing
 
 /// A test cluster in which each node is a separate process.
@@ -89,7 +89,9 @@ final class ProcessCluster {
         let name = plans[index].name
         for peer in plans.indices where peer != index {
             try await eventually("\(plans[peer].name) declares \(name) dead") { () -> Bool in
-                let members = try await withClient(self.proxy(peer)) { try await $0.members() }
+                let members = try await withGrepvineClient(self.proxy(peer)) {
+                    try await $0.memberStatuses()
+                }
                 return members.contains { $0.name == name && $0.liveness == .dead }
             }
         }

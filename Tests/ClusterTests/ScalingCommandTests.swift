@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import TestSupport
 import Testing
 
@@ -21,8 +21,8 @@ extension ClusterTests {
                 }
                 for index in 0..<3 { try cluster.start(index) }
                 try await cluster.waitReady([0, 1, 2])
-                try await withClient(cluster.proxy(0)) { client in
-                    for key in keys { try await client.set(key, key) }
+                try await withGrepvineClient(cluster.proxy(0)) { client in
+                    for key in keys { try await client.strings.set(key, key) }
                 }
                 try await body(cluster)
             }
@@ -42,10 +42,10 @@ extension ClusterTests {
         }
 
         private static func expectAllKeys(_ cluster: ProcessCluster, at index: Int) async throws {
-            try await withClient(cluster.proxy(index)) { client in
+            try await withGrepvineClient(cluster.proxy(index)) { client in
                 for key in keys {
-                    let entry = try await client.get(key, consistency: .all)
-                    #expect(entry?.value == Array(key.utf8))
+                    let text = try await client.strings.with(consistency: .all).get(key)
+                    #expect(text == key)
                 }
             }
         }
@@ -100,8 +100,8 @@ extension ClusterTests {
                 cluster.plans[1].arguments += ["--advertise", "n2.invalid"]
                 for index in 0..<2 { try cluster.start(index) }
                 try await cluster.waitReady()
-                try await withClient(cluster.proxy(0)) { client in
-                    _ = try await client.set("k", "v", consistency: .all)
+                try await withGrepvineClient(cluster.proxy(0)) { client in
+                    _ = try await client.strings.with(consistency: .all).set("k", "v")
                 }
             }
         }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -17,8 +17,8 @@ extension ClusterTests {
                 for index in [1, 2] {
                     cluster.kill9(index)
                     try await eventually("n1 suspects the killed node") {
-                        let members = try await withClient(cluster.proxy(0)) {
-                            try await $0.members()
+                        let members = try await withGrepvineClient(cluster.proxy(0)) {
+                            try await $0.memberStatuses()
                         }
                         return members.contains { $0.liveness != .alive }
                     }

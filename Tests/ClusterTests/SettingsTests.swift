@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineServer
 import GrepvineTransport
@@ -87,7 +87,7 @@ extension ClusterTests {
             defer { node.kill9() }
             let address = GrepvineAddress(host: "127.0.0.2", port: ports[0])
             let settings = try await eventually("the node reports its settings") {
-                try await withClient(GrepvineClientConfiguration(proxy: address)) {
+                try await withGrepvineClient(GrepvineClientConfiguration(proxy: address)) {
                     try await $0.settings().filter { !Self.stateReports.contains($0.name) }
                 }
             }
@@ -138,10 +138,10 @@ extension ClusterTests {
                 try socket.call("SET", "k", String(repeating: "x", count: 2048)) == .ok)
             try #require(
                 FileManager.default.fileExists(atPath: directory.path + "/data/state"))
-            let members = try await withClient(
+            let members = try await withGrepvineClient(
                 GrepvineClientConfiguration(
                     proxy: GrepvineAddress(host: "127.0.0.2", port: ports[0]))
-            ) { try await $0.members() }
+            ) { try await $0.memberStatuses() }
             let me = try #require(members.first)
             try #require(members.count == 1)
             try #require(me.zone == "attic")
@@ -196,7 +196,9 @@ extension ClusterTests {
                 ]
                 try cluster.start(0)
                 try await cluster.waitReady()
-                let settings = try await withClient(cluster.proxy(0)) { try await $0.settings() }
+                let settings = try await withGrepvineClient(cluster.proxy(0)) {
+                    try await $0.settings()
+                }
                 func valueAndOrigin(_ name: String) -> [String] {
                     settings.filter { $0.name == name }.flatMap { [$0.value, $0.origin] }
                 }
@@ -216,7 +218,9 @@ extension ClusterTests {
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
-                let members = try await withClient(cluster.proxy(0)) { try await $0.members() }
+                let members = try await withGrepvineClient(cluster.proxy(0)) {
+                    try await $0.memberStatuses()
+                }
                 try #require(
                     members.sorted { $0.name < $1.name }.map(\.zone) == ["z0", "z1", "z0"])
                 let redis = try cluster.redis(0)

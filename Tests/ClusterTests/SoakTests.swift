@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineReports
 import GrepvineTransport
 import TestSupport
@@ -39,7 +39,7 @@ extension ClusterTests {
         }
 
         private static func identities(_ cluster: ProcessCluster) async throws -> [String] {
-            try await withClient(cluster.proxy(0)) { try await $0.members() }
+            try await withGrepvineClient(cluster.proxy(0)) { try await $0.memberStatuses() }
                 .map { "\($0.name) \($0.incarnation) \($0.bootEpoch)" }.sorted()
         }
 
@@ -151,7 +151,7 @@ extension ClusterTests {
             losses.drop = Probability(millionths: 100_000) ?? .never
             losses.delay = .milliseconds(2)
             for index in 0..<3 {
-                _ = try await withClient(cluster.proxy(index)) {
+                _ = try await withGrepvineClient(cluster.proxy(index)) {
                     try await $0.chaos(
                         .set(losses, peer: nil, .outgoing, duration: .milliseconds(1000)))
                 }
@@ -159,7 +159,7 @@ extension ClusterTests {
             try writing(.milliseconds(1100))
             var cut = LinkFaults()
             cut.isCut = true
-            _ = try await withClient(cluster.proxy(2)) {
+            _ = try await withGrepvineClient(cluster.proxy(2)) {
                 try await $0.chaos(.set(cut, peer: nil, .incoming, duration: .milliseconds(700)))
             }
             try writing(.milliseconds(800))

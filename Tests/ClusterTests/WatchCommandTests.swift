@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import GrepvineClient
+import Grepvine
 import TestSupport
 import Testing
 
@@ -34,11 +34,11 @@ extension ClusterTests {
                 let watch = try ServerProcess(
                     ["watch", "--json"] + servers[0], log: folder + "/watch")
                 try await eventually("the feed begins") { watch.logText.contains("checkpoint") }
-                try await withClient(cluster.proxy(1)) { client in
-                    try await client.set("before", "needle", consistency: .all)
+                try await withGrepvineClient(cluster.proxy(1)) { client in
+                    try await client.strings.with(consistency: .all).set("before", "needle")
                     try await eventually("the first change") { watch.logText.contains("before") }
                     cluster.kill9(0)
-                    try await client.set("after", "hay")
+                    try await client.strings.set("after", "hay")
                     try await eventually("the second change") { watch.logText.contains("after") }
                 }
                 watch.signal(SIGINT)

@@ -1,12 +1,12 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineServer
 import GrepvineTransport
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Users and tokens over TLS", .timeLimit(.minutes(5)))
 final class AccessTests {
@@ -63,8 +63,8 @@ final class AccessTests {
         return configuration
     }
 
-    private func code(of body: () async throws -> some Any) async -> GrepvineFailure.Code? {
-        do { _ = try await body() } catch { return (error as? GrepvineFailure)?.code }
+    private func code(of body: () async throws -> some Any) async -> GrepvineError.Code? {
+        do { _ = try await body() } catch { return (error as? GrepvineError)?.code }
         return nil
     }
 
@@ -116,34 +116,30 @@ final class AccessTests {
             for credentials in [
                 GrepvineCredentials.token(token), .password(user: "ann", password: "pw"),
             ] {
-                try await withClient(client(credentials)) { client in
+                try await withGrepvineClient(client(credentials)) { client in
+                    let strings = client.strings.with(consistency: .quorum)
                     for _ in 0..<5 {
-                        try await client.set("team/a", "ours", consistency: .quorum)
-                        #expect(
-                            try await client.get("team/a", consistency: .quorum)?.text == "ours")
-                        let read = await code {
-                            try await client.get("other/a", consistency: .quorum)
-                        }
-                        let write = await code {
-                            try await client.set("other/a", "x", consistency: .quorum)
-                        }
+                        try await strings.set("team/a", "ours")
+                        #expect(try await strings.get("team/a") == "ours")
+                        let read = await code { try await strings.get("other/a") }
+                        let write = await code { try await strings.set("other/a", "x") }
                         #expect(read == .permissionDenied && write == .permissionDenied)
                     }
-                    #expect(try await client.increment("team/n") > 0)
-                    try await client.update("team/a") { _ in nil }
+                    #expect(try await client.strings.increment("team/n") > 0)
+                    try await client.strings.update("team/a") { _ in nil }
                 }
             }
         }
         #expect(await run("get other/a").output.trimmed == "theirs")
-        try await withClient(client(.token(token))) { client in
-            try await client.set("team/a", "ours")
+        try await withGrepvineClient(client(.token(token))) { client in
+            try await client.strings.set("team/a", "ours")
             let revoked = await run("token revoke \(token) --timeout 5s")
             #expect(revoked.code == .partial && revoked.errors.contains("not confirmed by n3"))
             #expect(!revoked.output.contains(token))
-            #expect(await code { try await client.get("team/a") } == .unauthenticated)
+            #expect(await code { try await client.strings.get("team/a") } == .unauthenticated)
         }
-        try await withClient(client(nil)) { client in
-            #expect(await code { try await client.get("team/a") } == .unauthenticated)
+        try await withGrepvineClient(client(nil)) { client in
+            #expect(await code { try await client.strings.get("team/a") } == .unauthenticated)
         }
     }
 
@@ -152,7 +148,7 @@ final class AccessTests {
         try await start(1)
         #expect(await run("rule set other/ --ttl 1d").code == .success)
         let token = await run("token create --role write --prefix team/").output.trimmed
-        try await withClient(client(.token(token))) { client in
+        try await withGrepvineClient(client(.token(token))) { client in
             let change = TopologyChange.rule(
                 prefix: Array("team/".utf8), PrefixRule(lifetime: .unlimited))
             #expect(await code { try await client.change(topology: change) } == .permissionDenied)

@@ -4,8 +4,8 @@ import GrepvineServer
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Argument parsing")
 struct ArgumentParsingTests {

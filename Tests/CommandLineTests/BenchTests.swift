@@ -2,8 +2,8 @@ import GrepvineDistCore
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("The bench command")
 struct BenchTests {
@@ -11,6 +11,107 @@ struct BenchTests {
     func keys() {
         #expect(Set((0..<50_000).map(BenchKey.key)).count == 50_000)
         #expect(BenchKey.key(3).bytes.allSatisfy { "0123456789abcdef".utf8.contains($0) })
+    }
+
+    @Test("the default load is a quarter of the slower mode's throughput, and never zero")
+    func defaultLoad() {
+        #expect(BenchSchedule.rate(below: [24_000, 40_000]) == 6000)
+        #expect(BenchSchedule.rate(below: [40_000, 24_000]) == 6000)
+        #expect(BenchSchedule.rate(below: [0.2, 9]) == 1)
+    }
+
+    @Test("a schedule offers its rate in whole bursts, and in one at least")
+    func bursts() {
+        let schedule = BenchSchedule(rate: 8000, calls: 16, duration: 251_000_000)
+        #expect(schedule.interval == 2_000_000 && schedule.bursts == 125)
+        #expect(BenchSchedule(rate: 1, calls: 50, duration: 250_000_000).bursts == 1)
+    }
+
+    @Test("a stall counts against later bursts until they have caught up")
+    func backlog() {
+        var schedule = BenchSchedule(rate: 1_000_000, calls: 1, duration: 1_000_000)
+        let backlogs = ([200, 3000, 200, 200, 200, 1100] as [Int64]).map { duration in
+            schedule.recordBurst(lasting: duration)
+            return schedule.backlog
+        }
+        #expect(backlogs == [0, 2000, 1200, 400, 0, 100])
+    }
+
+    @Test("a spread has the median, the extremes and half of the interquartile range")
+    func spread() {
+        let spread = BenchSpread([110, 900, 100, 90, 10, 95, 105])
+        #expect([spread.lowest, spread.median, spread.highest] == [10, 100, 900])
+        #expect(spread.deviation == 0.1)
+        #expect(BenchSpread([30, 10]).median == 20 && BenchSpread([7]).deviation == 0)
+    }
+
+    /// Returns a result whose rounds last a second, each with some calls of the same latency.
+    private func result(_ mode: BenchMode, rate: Int? = nil, _ rounds: [(Int, Int64)])
+        -> BenchResult
+    {
+        let rounds = rounds.map { calls, microseconds in
+            var round = BenchRoundMeasurements()
+            round.latencies.record(microseconds * 1000, times: calls)
+            round.elapsed = 1_000_000_000
+            return round
+        }
+        return BenchResult(mode: mode, rate: rate, rounds: rounds)
+    }
+
+    private func report(_ results: [BenchResult]) -> BenchReport {
+        BenchReport(
+            nodes: ["a", "b"], proxy: "a", proxyShare: 60, workload: "10",
+            rows: [BenchReport.Row(operation: .get, calls: 4, results: results)])
+    }
+
+    @Test("the table takes throughput from the closed loop, and latency from the equal load")
+    func table() {
+        let report = report([
+            result(.proxy, [(18_000, 900), (20_000, 900), (22_000, 900)]),
+            result(.direct, [(30_000, 800), (30_000, 800), (30_000, 800)]),
+            result(.proxy, rate: 5000, [(5000, 100), (5000, 100), (5000, 100)]),
+            result(.direct, rate: 5000, [(5000, 75), (5000, 45), (5000, 60)]),
+        ])
+        #expect(
+            report.text == """
+                nodes: 2 (a, b)
+                proxy: a, which owns 60 % of the keys and saves a hop for them
+                keys:  10
+
+                test  calls      proxy/s     direct/s  ratio  load/s  proxy p95  direct p95  change
+                get       4  20,000 ±10%  30,000  ±0%   1.50   5,000   100  ±0%     60 ±25%    -40%
+
+                Medians of 3 rounds ± half the interquartile range. Latency is in µs, at load/s.
+
+                """)
+        #expect(report.failures.isEmpty && report.overloads.isEmpty)
+    }
+
+    @Test("a failed call in any round and a load that was not reached are reported")
+    func warnings() {
+        var rounds = result(.direct, [(40, 1), (50, 1), (60, 1)]).rounds
+        rounds[0].record(.error("timed out"), latency: 1)
+        let report = report([BenchResult(mode: .direct, rate: 100, rounds: rounds)])
+        let name = "get, 4 concurrent calls, direct: "
+        #expect(
+            report.failures == [name + "1 errors, 0 misses, 0 wrong values; first error: timed out"]
+        )
+        #expect(report.overloads == [name + "reached only 50 of 100 calls/s"])
+    }
+
+    @Test("each number of calls gets a closed loop, and then one load for both modes", .long)
+    func comparison() async throws {
+        let node = try SingleNodeFixture()
+        let run = await node.run(
+            "bench", "--keys=20", "--clients=2,3", "--rounds=1", "--test=get", "--json")
+        #expect(run.code == .success, "\(run.errors)")
+        let results = run.output.matches(
+            of: /"clients":(\d+),"mode":"(\w+)","offered_per_second":(\w+)/)
+        try #require(results.map { String($0.1) }.joined() == "22223333")
+        #expect(results.prefix(4).map { String($0.2) } == ["proxy", "direct", "proxy", "direct"])
+        let loads = results.map { Int($0.3) }
+        #expect(loads[0] == nil && loads[1] == nil && loads[2] != nil && loads[2] == loads[3])
+        #expect(run.output.contains(#""proxy_share_percent":100"#))
     }
 
     @Test("a run keeps to its rate, deletes its keys, and counts missing keys", .long)

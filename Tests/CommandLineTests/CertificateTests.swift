@@ -1,12 +1,12 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import GrepvineTransport
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Certificates and TLS in commands", .timeLimit(.minutes(5)))
 final class CertificateTests {
@@ -148,12 +148,14 @@ final class CertificateTests {
         let node = try secureNode()
         var configuration = node.clientConfiguration
         configuration.tls = .client(directory: path)
-        try await withClient(configuration) { [directory] client in
-            let failure = await #expect(throws: GrepvineFailure.self) { try await client.get("k") }
+        try await withGrepvineClient(configuration) { [directory] client in
+            let failure = await #expect(throws: GrepvineError.self) {
+                try await client.strings.get("k")
+            }
             #expect(failure?.message.contains("expired") == true)
             try directory.renew()
             let deadline = ContinuousClock.now + .seconds(120)
-            while (try? await client.set("k", "v")) == nil { try #require(.now < deadline) }
+            while (try? await client.strings.set("k", "v")) == nil { try #require(.now < deadline) }
         }
     }
 

@@ -1,7 +1,7 @@
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("The default limits in a container")
 struct CgroupTests {

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineJSON
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("The chaos command")
 struct ChaosTests {

@@ -4,8 +4,8 @@ import GrepvineServer
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Commands")
 struct CommandTreeTests {
@@ -121,7 +121,7 @@ struct CommandTreeTests {
             let word = command.name.prefix { $0 != " " }
             #expect(words.contains(word) && all.contains(command.summary), "\(command.name)")
             let isUnstable = HelpPage.page(for: command).contains("Unstable:")
-            #expect(isUnstable == ["bench", "chaos"].contains(word), "\(command.name)")
+            #expect(isUnstable == (word == "chaos"), "\(command.name)")
         }
     }
 

@@ -2,8 +2,8 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Shell completion and the man page", .long)
 struct CompletionTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import grepvine
+@testable import GrepvineCLI
 
 @Suite("The syntax of a configuration file")
 struct ConfigurationFileTests {

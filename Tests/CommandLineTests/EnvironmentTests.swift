@@ -1,7 +1,7 @@
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Environment variables")
 struct EnvironmentTests {

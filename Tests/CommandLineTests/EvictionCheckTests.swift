@@ -3,8 +3,8 @@ import GrepvineServer
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Bulk writes into a node that evicts", .timeLimit(.minutes(5)))
 struct EvictionCheckTests {

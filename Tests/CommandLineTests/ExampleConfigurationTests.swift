@@ -2,8 +2,8 @@ import Foundation
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("deploy/grepvine.json")
 struct ExampleConfigurationTests {

@@ -1,8 +1,8 @@
 import Foundation
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("docs/reference/flags.md")
 struct FlagReferenceTests {
@@ -28,7 +28,7 @@ struct FlagReferenceTests {
             A flag overrides the environment, which overrides the `--config` file. The variable of
             a setting such as `--resp-port` is `GREPVINE_RESP_PORT`, and `grepvine config show`
             prints its key in the file. Defaults are in brackets; three are for the presets local,
-            lan and wan. The unstable tools `bench` and `chaos` are described only by their help.
+            lan and wan. The unstable tool `chaos` is described only by its help.
 
             """
         let unstable = Command.all.filter { !$0.stabilityNote.isEmpty }.map(\.name)

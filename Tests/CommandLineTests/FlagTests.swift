@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineReports
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Typed flags")
 struct FlagTests {

@@ -5,8 +5,8 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Encoded and binary values on the command line")
 struct GrepDecodingTests {
@@ -72,7 +72,7 @@ struct GrepDecodingTests {
 
     @Test("a decoded element of a collection remains one line")
     func collection() {
-        var entry = GrepvineEntry(
+        var entry = StoredEntry(
             value: Array("a\t\(Self.zlib)\nb\tplain\n".utf8), contentType: .hash, version: .zero,
             expiry: nil, mayBeStale: false)
         let encodings = entry.removeEncodings(at: SystemClock.wall())
@@ -89,7 +89,7 @@ struct GrepDecodingTests {
         ] as [(GrepvineContentType, String, String)])
     func embedded(_ type: GrepvineContentType, stored: String, shown: String) {
         let message = #"{"body":"W1s0NzExXSx7Im9rIjp0cnVlfV0=","id":"[1]"}"#
-        var entry = GrepvineEntry(
+        var entry = StoredEntry(
             value: Array(stored.replacing("%", with: message).utf8), contentType: type,
             version: .zero, expiry: nil, mayBeStale: false)
         let encodings = entry.removeEncodings(at: SystemClock.wall())

@@ -4,8 +4,8 @@ import GrepvineSearch
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 /// Uses ripgrep as the oracle: with the same documents as files and the same flags, the output must
 /// be identical.

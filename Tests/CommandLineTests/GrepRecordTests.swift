@@ -1,10 +1,10 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Filters, times and counts on the command line")
 struct GrepRecordTests {
@@ -48,8 +48,8 @@ struct GrepRecordTests {
     @Test("fields and a time field apply to strings, hashes and elements")
     func fields() async throws {
         let node = try SingleNodeFixture()
-        try await withClient(node.clientConfiguration) { client in
-            try await client.set("a", #"{"t":30,"m":"x","u":{"id":1}}"#)
+        try await withGrepvineClient(node.clientConfiguration) { client in
+            try await client.strings.set("a", #"{"t":30,"m":"x","u":{"id":1}}"#)
             _ = try await client.execute(["HSET", "b", "t", "20", "m", "x"])
             _ = try await client.execute(["HSET", "d", "v", [0xff, 0x7f] as [UInt8]])
             _ = try await client.execute(["RPUSH", "c", #"{"m":"x"}"#, "x", #"{"m":"y"}"#])

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineServer
@@ -6,8 +6,8 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("import and export", .long)
 struct ImportExportTests {
@@ -77,10 +77,10 @@ struct ImportExportTests {
         #expect(run.code == .success, "\(run.errors)")
         let keys: [Substring] = await node.run("keys").output.split(separator: "\n")
         #expect(keys.count == values.count)
-        try await withClient(node.clientConfiguration) { [values] client in
+        try await withGrepvineClient(node.clientConfiguration) { [values] client in
             var previous = GrepvineVersion.zero
             for (key, value) in zip(keys, values) {
-                let entry = try #require(try await client.get(GrepvineKey(Array(key.utf8))))
+                let entry = try #require(try await client.bytes.entry(key))
                 #expect(entry.value == value && entry.contentType == .text)
                 #expect(entry.version.clock > previous.clock)
                 previous = entry.version
@@ -158,7 +158,7 @@ struct ImportExportTests {
         for (timeout, expected) in [(Duration.seconds(600), 2), (.nanoseconds(1), 1)] {
             var configuration = node.clientConfiguration
             configuration.timeout = timeout
-            try await withClient(configuration) { client in
+            try await withGrepvineClient(configuration) { client in
                 let sender = BatchSender(
                     client: client, nodes: configuration.seeds,
                     template: options.emptyBatch(stem: []), retries: RetryPolicy(limit: .zero))
@@ -203,11 +203,10 @@ struct ImportExportTests {
             (Array("large".utf8), .list, list), (Array("small".utf8), .list, Array("a\nb\n".utf8)),
         ]
         let expiry = GrepvineTime(milliseconds: 4_000_000_000_123)
-        try await withClient(node.clientConfiguration) { client in
+        try await withGrepvineClient(node.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
-                try await client.set(
-                    GrepvineKey(key), value, contentType: type,
-                    expiration: index % 2 == 1 ? .at(expiry) : .never)
+                try await client.keyspace(of: [UInt8].self, contentType: type).set(
+                    key, value, expiration: index % 2 == 1 ? .at(expiry) : .never)
             }
         }
         let path = RawArgument(directory.path + "/export")
@@ -215,9 +214,9 @@ struct ImportExportTests {
         let other = try SingleNodeFixture()
         let run = await other.run("import", path)
         #expect(run.code == .success, "\(run.errors)")
-        try await withClient(other.clientConfiguration) { client in
+        try await withGrepvineClient(other.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
-                let entry = try #require(try await client.get(GrepvineKey(key)))
+                let entry = try #require(try await client.bytes.entry(key))
                 #expect(entry.value == value && entry.contentType == type)
                 #expect(entry.expiry == (index % 2 == 1 ? expiry : nil))
             }
@@ -230,10 +229,10 @@ struct ImportExportTests {
         let other = try SingleNodeFixture()
         let names = [""] + (1...3000).map { "member \($0) of a collection with several chunks" }
         for (target, names) in [(node, names), (other, names.reversed())] {
-            try await withClient(target.clientConfiguration) { client in
-                _ = try await client.execute(GrepvineCommand(["SADD", "set"] + names))
+            try await withGrepvineClient(target.clientConfiguration) { client in
+                _ = try await client.execute(["SADD", "set"] + names)
                 let fields = names.flatMap { [$0, $0] }
-                _ = try await client.execute(GrepvineCommand(["HSET", "hash"] + fields))
+                _ = try await client.execute(["HSET", "hash"] + fields)
             }
         }
         let exported = await node.run("export").output
@@ -252,16 +251,16 @@ struct ImportExportTests {
             ["HSET", "h"] + fields, ["HEXPIREAT", "h", "4000000000", "FIELDS", "\(count)"] + names,
             expiry.map { ["EXPIREAT", "h", "\($0)"] } ?? ["PERSIST", "h"],
         ]
-        let before = try await withClient(node.clientConfiguration) { client in
-            for words in commands { _ = try await client.execute(GrepvineCommand(words)) }
-            return try await client.execute(GrepvineCommand(["PEXPIRETIME", "h"]))
+        let before = try await withGrepvineClient(node.clientConfiguration) { client in
+            for words in commands { _ = try await client.execute(words) }
+            return try await client.execute(["PEXPIRETIME", "h"])
         }
         let path = RawArgument(directory.path + "/export")
         #expect(await node.run("export", path).code == .success)
         let other = try SingleNodeFixture()
         #expect(await other.run("import", path).code == .success)
-        let after = try await withClient(other.clientConfiguration) { client in
-            try await client.execute(GrepvineCommand(["PEXPIRETIME", "h"]))
+        let after = try await withGrepvineClient(other.clientConfiguration) { client in
+            try await client.execute(["PEXPIRETIME", "h"])
         }
         #expect(after == before)
         #expect(await other.run("export").output == directory.read("export"))
@@ -312,7 +311,7 @@ struct ImportExportTests {
         let fingerprint = options.fingerprint(content: file.digest)
         let work = ImportJob(name: "", size: file.size, fingerprint: fingerprint, partSize: 1200)
         let (id, address) = ("import-\(fingerprint.prefix(24))", node.server.address)
-        try await withClient(GrepvineClientConfiguration(seeds: [address])) { client in
+        try await withGrepvineClient(GrepvineClientConfiguration(seeds: [address])) { client in
             _ = try await client.job(.create(.importFile(work), id: id))
             let lease = try #require(try await client.job(.claim(id, worker: "other")).lease)
             async let importing = ToolRun(raw: [

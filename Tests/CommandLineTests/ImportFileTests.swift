@@ -5,8 +5,8 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 /// A temporary directory for the files of imports and exports.
 final class ImportDirectory {

@@ -1,13 +1,13 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineReplication
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineServer
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Key commands against a node")
 struct KeyCommandTests {
@@ -31,17 +31,18 @@ struct KeyCommandTests {
     func expiringFields() async throws {
         let node = try SingleNodeFixture()
         let time = Int64(Date().timeIntervalSince1970 * 1000) + 5_000_000
-        try await withClient(node.clientConfiguration) { client in
-            _ = try await client.set(
-                "h", Array("f\tv\t\(time)\n".utf8), contentType: .hash,
+        try await withGrepvineClient(node.clientConfiguration) { client in
+            let hashes = client.keyspace(of: [UInt8].self, contentType: .hash)
+            try await hashes.set(
+                "h", Array("f\tv\t\(time)\n".utf8),
                 expiration: .at(GrepvineTime(milliseconds: time)))
             #expect(await node.run("ttl", "h").output == "never\n")
             #expect(await node.run("expire", "h", "36500d").code == .success)
             #expect(await node.run("ttl", "h").output.hasPrefix("31535"))
-            #expect(try await client.get("h")?.expiry?.milliseconds == time)
+            #expect(try await hashes.entry("h")?.expiry?.milliseconds == time)
             #expect(await node.run("expire", "h", "never").code == .success)
             #expect(await node.run("ttl", "h").output == "never\n")
-            #expect(try await client.get("h")?.expiry?.milliseconds == time)
+            #expect(try await hashes.entry("h")?.expiry?.milliseconds == time)
         }
     }
 
@@ -70,8 +71,8 @@ struct KeyCommandTests {
     @Test("del without --yes shows the first keys and counts the collections")
     func preview() async throws {
         let node = try SingleNodeFixture()
-        try await withClient(node.clientConfiguration) { client in
-            _ = try await client.set("h", Array("f\tv\n".utf8), contentType: .hash)
+        try await withGrepvineClient(node.clientConfiguration) { client in
+            try await client.keyspace(of: String.self, contentType: .hash).set("h", "f\tv\n")
         }
         #expect(await node.run("set", "a", "").code == .success)
         let run = await node.run("del", "-g", "*")
@@ -90,7 +91,7 @@ struct KeyCommandTests {
         let script = "test -n \"$GREPVINE_LEASE_TOKEN\" && exit 7"
         #expect(await lock("job", "--", "sh", "-c", RawArgument(script)).code.rawValue == 7)
         // The lease is released when the command exits.
-        let refused = try await withClient(.init(seeds: [node.server.address])) {
+        let refused = try await withGrepvineClient(.init(seeds: [node.server.address])) {
             [address = node.server.address] client in
             try await client.withLease("job", ttl: .seconds(3600), acquireTimeout: .zero) { _ in
                 await ToolRun(raw: [

@@ -3,8 +3,8 @@ import GrepvineServer
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Selecting keys by glob and database")
 struct KeyGlobTests {

@@ -3,8 +3,8 @@ import GrepvineJSON
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Gossip keys on the command line")
 struct KeyringTests {

@@ -3,8 +3,8 @@ import GrepvineDistCore
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Loading files")
 struct LoadTests {

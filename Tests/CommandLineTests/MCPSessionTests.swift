@@ -1,11 +1,11 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineHTTP
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("MCP over standard input and output")
 struct MCPSessionTests {
@@ -26,7 +26,7 @@ struct MCPSessionTests {
     @Test("the tools reach a node through the client")
     func tools() async throws {
         let node = try SingleNodeFixture()
-        try await withClient(node.clientConfiguration) { client in
+        try await withGrepvineClient(node.clientConfiguration) { client in
             let session = MCPStdioSession(MCPServer(allowsWrites: true), client, output: output)
             for (tool, arguments, expected) in [
                 ("write", #""key":"a/k","content":"one two""#, "Wrote a/k"),

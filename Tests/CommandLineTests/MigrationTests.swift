@@ -1,11 +1,11 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineReplication
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("import --from")
 struct MigrationTests {
@@ -37,9 +37,9 @@ struct MigrationTests {
             from + flags + ["--server", "\(node.server.address)"], variables: variables)
     }
 
-    private func entry(_ key: GrepvineKey) async throws -> GrepvineEntry? {
-        try await withClient(node.clientConfiguration) {
-            try await $0.get(key)
+    private func entry(_ key: GrepvineKey) async throws -> GrepvineEntry<[UInt8]>? {
+        try await withGrepvineClient(node.clientConfiguration) {
+            try await $0.bytes.entry(key)
         }
     }
 
@@ -64,7 +64,7 @@ struct MigrationTests {
         }
         #expect(try await copy(FakeMigrationSource([item])).code == .success)
         let copied = try #require(try await entry("j"))
-        #expect(copied.text == "[1]" && copied.contentType == .json)
+        #expect(copied.value == Array("[1]".utf8) && copied.contentType == .json)
         #expect(copied.expiry?.milliseconds == item.expiry)
     }
 
@@ -98,12 +98,12 @@ struct MigrationTests {
         let refused = try await copy(source)
         #expect(refused.code == .failure && refused.errors.contains("use --overwrite"))
         #expect(try await copy(source, "--prefix", "new/").code == .success)
-        #expect(try await entry("new/k5")?.text == "v")
+        #expect(try await entry("new/k5")?.value == Array("v".utf8))
         #expect(
             try await copy(FakeMigrationSource([Item("k2")]), "--match", "k[2-5]").code == .success)
-        #expect(try await entry("k1")?.text == "mine")
+        #expect(try await entry("k1")?.value == Array("mine".utf8))
         #expect(try await copy(source, "--overwrite").code == .success)
-        #expect(try await entry("k1")?.text == "v")
+        #expect(try await entry("k1")?.value == Array("v".utf8))
     }
 
     @Test("a lost connection is replaced without losing keys", arguments: ["SCAN", "TYPE", "DUMP"])

@@ -5,7 +5,7 @@ import GrepvineReplication
 import GrepvineTransport
 import Testing
 
-@testable import grepvine
+@testable import GrepvineCLI
 
 extension GrepvineSpanBatch {
     /// Creates a batch of `count` equal spans.

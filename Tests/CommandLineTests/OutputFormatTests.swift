@@ -4,13 +4,13 @@ import GrepvineReports
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Command output")
 struct OutputFormatTests {
     private let member = {
-        var member = GrepvineMember(
+        var member = MemberStatus(
             id: NodeID(high: 0xab << 56, low: 1), name: "n\"1",
             address: GrepvineAddress(host: "::1", port: 1), respPort: 0, httpPort: 3, zone: "",
             liveness: .suspect, incarnation: 2, bootEpoch: 4, ownedPartitions: 5,
@@ -68,7 +68,7 @@ struct OutputFormatTests {
 
     @Test("JSON shows a binary value as base64 and a missing expiry as null")
     func entry() {
-        let entry = GrepvineEntry(
+        let entry = StoredEntry(
             value: [0xff], contentType: .bytes, version: .zero, expiry: nil, mayBeStale: true)
         #expect(
             String(decoding: EntryFormatter.json(entry, of: "k"), as: UTF8.self)
@@ -184,10 +184,11 @@ struct OutputFormatTests {
 
     @Test("exit codes distinguish an unreachable cluster from a failed request")
     func failures() {
-        #expect(CommandError(GrepvineFailure(.disconnected, "x")).code == .unreachable)
-        #expect(CommandError(GrepvineFailure(.unavailable, "1 of 3 owners")).code == .failure)
+        #expect(CommandError(GrepvineError.notApplied(.disconnected, "x")).code == .unreachable)
         #expect(
-            CommandError(GrepvineFailure(.timedOut, "x", isDefinite: false)).message
+            CommandError(GrepvineError.notApplied(.unavailable, "1 of 3 owners")).code == .failure)
+        #expect(
+            CommandError(GrepvineError(.timedOut, "x", isDefinite: false)).message
                 == "timed-out: x; the write may have been applied")
     }
 

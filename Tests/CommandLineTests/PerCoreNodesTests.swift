@@ -3,8 +3,8 @@ import GrepvineReplication
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("One node per core")
 struct PerCoreNodesTests {

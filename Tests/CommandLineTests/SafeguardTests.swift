@@ -1,7 +1,7 @@
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Safeguards against unintended deletions")
 struct SafeguardTests {

@@ -4,8 +4,8 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Node configuration from serve settings")
 struct ServeTests {

@@ -1,7 +1,7 @@
 import GrepvineServer
 import Testing
 
-@testable import grepvine
+@testable import GrepvineCLI
 
 @Suite("Notifications for a service manager")
 struct ServiceStateTests {

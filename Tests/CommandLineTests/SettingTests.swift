@@ -3,8 +3,8 @@ import GrepvineGossip
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Settings")
 struct SettingTests {

@@ -1,9 +1,9 @@
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 import GrepvineTransport
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 /// An in-process node for testing commands that need a server.
 final class SingleNodeFixture {

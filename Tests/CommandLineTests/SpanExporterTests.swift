@@ -6,7 +6,7 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
-@testable import grepvine
+@testable import GrepvineCLI
 
 @Suite("Span export with libcurl")
 struct SpanExporterTests {

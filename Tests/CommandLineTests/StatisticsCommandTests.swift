@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("The stats command")
 struct StatisticsCommandTests {

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineReports
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Cluster health")
 struct StatusTests {
@@ -14,9 +14,9 @@ struct StatusTests {
     }
 
     private static func seen(
-        _ number: UInt64, _ liveness: GrepvineMember.Liveness = .alive
-    ) -> GrepvineMember {
-        GrepvineMember(
+        _ number: UInt64, _ liveness: MemberStatus.Liveness = .alive
+    ) -> MemberStatus {
+        MemberStatus(
             id: NodeID(high: number, low: 0), name: "n\(number)",
             address: GrepvineAddress(host: "h\(number)", port: 7946), respPort: 0, httpPort: 0,
             zone: "",
@@ -24,7 +24,7 @@ struct StatusTests {
             recoveringPartitions: 0)
     }
 
-    private static func memberList(_ seen: [GrepvineMember]) -> MemberList {
+    private static func memberList(_ seen: [MemberStatus]) -> MemberList {
         MemberList(
             .initial(
                 cluster: "c", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3),
@@ -32,7 +32,7 @@ struct StatusTests {
     }
 
     private static func health(
-        _ seen: [GrepvineMember], _ change: (inout ClusterHealth.MemberHealth) -> Void = { _ in }
+        _ seen: [MemberStatus], _ change: (inout ClusterHealth.MemberHealth) -> Void = { _ in }
     ) -> ClusterHealth {
         let memberList = memberList(seen)
         return ClusterHealth(
@@ -171,8 +171,8 @@ struct StatusTests {
         arguments: [
             (.dead, "n2 at h2:7946 is dead"), (.left, "n2 at h2:7946 was stopped"),
             (.suspect, "n2 at h2:7946 is not responding to other nodes"),
-        ] as [(GrepvineMember.Liveness, String)])
-    func absent(_ liveness: GrepvineMember.Liveness, _ problem: String) {
+        ] as [(MemberStatus.Liveness, String)])
+    func absent(_ liveness: MemberStatus.Liveness, _ problem: String) {
         let health = Self.health([Self.seen(1), Self.seen(2, liveness), Self.seen(3)])
         #expect(health.problems == [problem])
         #expect(health.text().hasPrefix("unhealthy\n  \(problem)\n"))

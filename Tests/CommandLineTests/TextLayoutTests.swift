@@ -3,8 +3,8 @@ import GrepvineReports
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Output within 80 columns")
 struct TextLayoutTests {
@@ -27,11 +27,11 @@ struct TextLayoutTests {
                 zone: String(repeating: "z", count: 90)),
         ]
 
-        func member(_ number: Int) -> GrepvineMember {
+        func member(_ number: Int) -> MemberStatus {
             func fill(_ text: String) -> String {
                 text.map { $0 == "#" ? "\(number)" : "\($0)" }.joined()
             }
-            var member = GrepvineMember(
+            var member = MemberStatus(
                 id: NodeID(high: UInt64(number), low: 0), name: fill(name),
                 address: GrepvineAddress(host: fill(host), port: 7946), respPort: 7379,
                 httpPort: 8379,

@@ -1,7 +1,7 @@
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 /// The exit code and output of one in-process run of the command-line tool.
 struct ToolRun {

@@ -3,8 +3,8 @@ import GrepvineDistCore
 import GrepvineReports
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Topology commands")
 struct TopologyTests {

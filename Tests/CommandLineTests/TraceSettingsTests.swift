@@ -1,8 +1,8 @@
 import GrepvineServer
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("Settings of the trace export")
 struct TraceSettingsTests {

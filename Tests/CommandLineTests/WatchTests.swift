@@ -3,8 +3,8 @@ import GrepvineDistCore
 import TestSupport
 import Testing
 
+@testable import GrepvineCLI
 @testable import GrepvineTools
-@testable import grepvine
 
 @Suite("watch and grep --follow", .timeLimit(.minutes(15)))
 struct WatchTests {

@@ -3,7 +3,7 @@ import GrepvineReplication
 import GrepvineServer
 import Testing
 
-@testable import grepvine
+@testable import GrepvineCLI
 
 @Suite("The embedded web console")
 struct WebConsoleTests {

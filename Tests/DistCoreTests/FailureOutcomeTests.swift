@@ -5,12 +5,12 @@ import Testing
 struct FailureOutcomeTests {
     @Test(
         "a new outcome replaces the old one and determines isDefinite",
-        arguments: GrepvineFailure.Outcome.allCases, GrepvineFailure.Outcome.allCases)
-    func replacement(old: GrepvineFailure.Outcome, new: GrepvineFailure.Outcome) {
+        arguments: GrepvineError.Outcome.allCases, GrepvineError.Outcome.allCases)
+    func replacement(old: GrepvineError.Outcome, new: GrepvineError.Outcome) {
         let cause = "no quorum (full: a; unreachable: b)"
-        let failure = GrepvineFailure(.timedOut, cause: cause, outcome: old, version: .zero).with(
+        let failure = GrepvineError(.timedOut, cause: cause, outcome: old, version: .zero).with(
             new)
-        #expect(failure == GrepvineFailure(.timedOut, cause: cause, outcome: new, version: .zero))
+        #expect(failure == GrepvineError(.timedOut, cause: cause, outcome: new, version: .zero))
         #expect(failure.cause == cause)
         #expect(failure.outcome == new)
         #expect(failure.isDefinite == (new == .notApplied))
@@ -20,14 +20,14 @@ struct FailureOutcomeTests {
         "an indefinite failure never claims that nothing happened",
         arguments: ["busy", "busy; nothing was written", "busy; nothing was sent"])
     func indefinite(message: String) {
-        let failure = GrepvineFailure(.overloaded, message).indefinite.indefinite
+        let failure = GrepvineError.notApplied(.overloaded, message).indefinite.indefinite
         #expect(failure.message == "busy; the write may have been applied")
         #expect(!failure.isDefinite)
     }
 
     @Test("a committed transaction stays committed when its failure is marked indefinite")
     func committed() {
-        let failure = GrepvineFailure(.timedOut, cause: "no quorum", outcome: .committed)
+        let failure = GrepvineError(.timedOut, cause: "no quorum", outcome: .committed)
         #expect(failure.indefinite == failure)
     }
 

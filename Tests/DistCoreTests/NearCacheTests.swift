@@ -30,7 +30,7 @@ private struct Fixture {
         )
     }
 
-    mutating func fill(_ key: GrepvineKey, _ entry: GrepvineEntry?, on connection: UInt64 = 1) {
+    mutating func fill(_ key: GrepvineKey, _ entry: StoredEntry?, on connection: UInt64 = 1) {
         let request = begin(key, on: connection)
         end(key, request, .tracked(entry))
     }
@@ -41,7 +41,7 @@ private struct Fixture {
         cache.apply(.init(keys: keys, dropsAll: all, currentAt: instant), from: connection)
     }
 
-    mutating func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> GrepvineEntry?? {
+    mutating func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> StoredEntry?? {
         let (bytes, hash) = (key.bytes, cache.hash(of: key))
         return cache.lookup(bytes.span.bytes, hash: hash, atLeast: atLeast, at: instant)
     }
@@ -56,8 +56,8 @@ private func makeVersion(_ number: UInt64) -> GrepvineVersion {
     GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 0)
 }
 
-private func entry(_ number: UInt64, size: Int = 1, expiry: Int64? = nil) -> GrepvineEntry {
-    GrepvineEntry(
+private func entry(_ number: UInt64, size: Int = 1, expiry: Int64? = nil) -> StoredEntry {
+    StoredEntry(
         value: Array(repeating: 1, count: size), contentType: .bytes, version: makeVersion(number),
         expiry: expiry.map(GrepvineTime.init(milliseconds:)), mayBeStale: false)
 }
@@ -190,7 +190,7 @@ struct NearCacheTests {
     @Test("memory stays within the limit, and every hit is the value last stored")
     func limit() {
         var (near, random) = (Fixture(maxBytes: 40_000), SeededGenerator(seed: 1))
-        var stored: [GrepvineKey: GrepvineEntry] = [:]
+        var stored: [GrepvineKey: StoredEntry] = [:]
         var (largest, wrong) = (0, 0)
         for step in 0..<4000 {
             let key = GrepvineKey("a-longer-key-\(Int.random(in: 0..<300, using: &random))")
@@ -232,7 +232,7 @@ struct NearCacheTests {
         let gap = exchange(.invalidations(.init(sequence: 3, currentAt: .seconds(99))))
         #expect(gap.0 == .invalidations(after: 1))
         #expect(gap.1 == .init(keys: [], dropsAll: true, currentAt: .start + .seconds(20)))
-        let failed = exchange(.failure(GrepvineFailure(.permissionDenied, "no")))
+        let failed = exchange(.failure(GrepvineError.notApplied(.permissionDenied, "no")))
         #expect(failed.0 == .invalidations(after: 3) && failed.1.dropsAll)
     }
 

@@ -8,7 +8,7 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
         case written(acks: Int)
         case lost(GrepvineVersion)
         case undecided(GrepvineVersion)
-        case failed(GrepvineFailure.Code, definite: Bool)
+        case failed(GrepvineError.Code, definite: Bool)
     }
 
     let name: String

@@ -48,7 +48,7 @@ struct LifeCycleTests {
         try test.node.ask(peers[0], for: .health, id)
         try test.node.ask(peers[1], for: .health, RequestID(session: 9, number: 2))
         test.node.handle(.linkDown(peers[0]), at: test.now)
-        var failures: [RequestID: GrepvineFailure.Code] = [:]
+        var failures: [RequestID: GrepvineError.Code] = [:]
         for case .reply(.failure(let failure), let request) in test.effects {
             failures[request] = failure.code
         }

@@ -41,7 +41,7 @@ struct ChangeJSONLinesEncoderTests {
             ),
             (.flush(Self.version), #"{"type":"flush",\#(Self.member)}"#),
             (
-                .gap(GrepvineGap(reason: .lost, partitions: 3)),
+                .gap(FeedGap(reason: .lost, partitions: 3)),
                 #"{"type":"gap","reason":"lost","partitions":3}"#
             ),
             (.endOfExisting, #"{"type":"end_of_existing"}"#),

@@ -131,6 +131,25 @@ struct ClientTrackingTests {
         #expect(cluster.wait(.milliseconds(1200)) == pushAll)
     }
 
+    @Test(
+        "a tag that another client tracks is not announced", .long,
+        arguments: ["CLIENT TRACKING ON BCAST", "PSUBSCRIBE __key*"])
+    func tags(_ subscription: String) {
+        let (cluster, tag) = (ThreeNodeCluster(), TagKey.named("t"))
+        cluster.send("HELLO 3;" + subscription)
+        _ = cluster.wait(.seconds(1))
+        let requests: [Request] = [
+            .trackedGet(tag), .atomic(tag, AtomicCommand(.createTag)),
+            .trackedGet(tag), .atomic(tag, AtomicCommand(.invalidateTag)),
+        ]
+        for (number, request) in requests.enumerated() {
+            let (test, id) = (cluster.nodes[2], RequestID(session: 5, number: UInt64(number)))
+            test.node.handle(.request(request, id, deadline: nil), at: test.now)
+            #expect(cluster.wait(.milliseconds(200)) == "")
+        }
+        #expect(cluster.change("SET a 1") + cluster.wait(.milliseconds(200)) != "")
+    }
+
     @Test("BCAST in cluster mode announces a change once, also for another master's key", .long)
     func broadcastInClusterMode() {
         let cluster = ThreeNodeCluster(owners: 2) { $0.respMode = .cluster }

@@ -6,9 +6,9 @@ import Testing
 @Suite("Errors of multi-key commands")
 struct MultiKeyResultTests {
     private static let rejected = Response.failure(
-        GrepvineFailure(.overloaded, cause: "full", outcome: .notApplied))
+        GrepvineError(.overloaded, cause: "full", outcome: .notApplied))
     private static let uncertain = Response.failure(
-        GrepvineFailure(.timedOut, cause: "late", outcome: .unknown))
+        GrepvineError(.timedOut, cause: "late", outcome: .unknown))
     private static let written = Response.written(
         GrepvineWriteReceipt(version: .zero, acks: 1, owners: 1, existed: false))
 

@@ -23,7 +23,7 @@ struct PubSubGapTests {
     }
 
     private func announcePeers(
-        to test: TestNode, liveness: GrepvineMember.Liveness = .dead, bootEpoch: (NodeID) -> UInt64
+        to test: TestNode, liveness: MemberStatus.Liveness = .dead, bootEpoch: (NodeID) -> UInt64
     ) {
         let updates = test.node.peers.all.map {
             MembershipUpdate(

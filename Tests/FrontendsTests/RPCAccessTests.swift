@@ -82,7 +82,7 @@ struct RPCAccessTests {
             #expect(try client.failure(of: Self.request(opcode, key: "team/n")) == nil, "\(opcode)")
         }
         guard case .hits(let batch) = try client.call(.grep(GrepQuery("needle"))) else {
-            throw GrepvineFailure(.badRequest, "no hits")
+            throw GrepvineError.notApplied(.badRequest, "no hits")
         }
         #expect(batch.hits.map(\.key) == ["team/a"])
         var query = GrepQuery("needle")
@@ -234,6 +234,31 @@ struct RPCAccessTests {
         }
     }
 
+    @Test("a tag needs the rights to a key with its name, which allow no other write")
+    func tags() throws {
+        let node = try SecureTestNode()
+        let (client, reader) = (
+            try node.client(Self.team), try node.client(["+@all", "%R~team/*"])
+        )
+        let (ours, theirs) = (TagKey.named("team/t"), TagKey.named("other/t"))
+        for command in [ComputeCommand.invalidateTag, .createTag].map({ AtomicCommand($0) }) {
+            #expect(try client.failure(of: .atomic(ours, command)) == nil)
+            #expect(try client.failure(of: .atomic(theirs, command)) == .permissionDenied)
+            #expect(try reader.failure(of: .atomic(ours, command)) == .permissionDenied)
+        }
+        let notOwner = ReadReplyMessage(nil).encoded()
+        for key in [ours, theirs] {
+            let expected: GrepvineError.Code? = key == ours ? nil : .permissionDenied
+            #expect(try reader.failure(of: .get(key, nil)) == expected)
+            #expect(try reader.failure(of: .trackedGet(key)) == expected)
+            let replies = reader.send(.read, ReadMessage.encoded(wantsValue: true, key: key.bytes))
+            #expect(replies.map { $0.body == notOwner } == [key == theirs])
+        }
+        #expect(try client.failure(of: .delete(ours, nil)) == .permissionDenied)
+        #expect(
+            try client.failure(of: .atomic(ours, AtomicCommand(.placeholder))) == .permissionDenied)
+    }
+
     private static func record(
         _ key: GrepvineKey, ahead: Int, in test: TestNode, kind: RecordKind = .value
     )
@@ -331,7 +356,7 @@ struct RPCAccessTests {
         _ = try node.token(Self.team)
         guard case .topology(let topology) = try node.admin.call(.topology),
             case .topologyReport(let report) = try node.admin.call(.topologyReport(after: nil))
-        else { throw GrepvineFailure(.badRequest, "no topology") }
+        else { throw GrepvineError.notApplied(.badRequest, "no topology") }
         #expect(node.test.topology?.settings.accounts.count == 1)
         #expect(topology.settings.accounts.isEmpty && report.topology.settings.accounts.isEmpty)
     }

@@ -6,7 +6,7 @@ import Testing
 @Suite("Merging membership updates")
 struct MergeTests {
     static func state(
-        _ boot: UInt64, _ incarnation: UInt64, _ liveness: GrepvineMember.Liveness
+        _ boot: UInt64, _ incarnation: UInt64, _ liveness: MemberStatus.Liveness
     ) -> MemberState {
         MemberState(bootEpoch: boot, incarnation: incarnation, liveness: liveness)
     }
@@ -109,14 +109,14 @@ struct MergeTests {
 
     @Test("inserting or removing a member raises the revision, so timers are recomputed")
     func revision() {
-        func peer(_ index: UInt64, _ liveness: GrepvineMember.Liveness) -> MemberRecord {
+        func peer(_ index: UInt64, _ liveness: MemberStatus.Liveness) -> MemberRecord {
             var update = Self.update(Self.state(1, 0, liveness), metadata: 1)
             update.id = NodeID(high: index, low: 0)
             return Self.peer(update)
         }
         var table = MemberTable()
         var revisions = [table.revision]
-        for liveness in [.alive, .suspect, .alive] as [GrepvineMember.Liveness] {
+        for liveness in [.alive, .suspect, .alive] as [MemberStatus.Liveness] {
             table.insert(peer(UInt64(revisions.count), liveness))
             revisions.append(table.revision)
         }

@@ -63,7 +63,7 @@ struct RejectionTests {
         configuration.maxMembers = 5
         var network = TestNetwork(seed: 4, configuration: configuration)
         network.start(0, seeds: [])
-        func update(_ index: Int, _ liveness: GrepvineMember.Liveness) -> MembershipUpdate {
+        func update(_ index: Int, _ liveness: MemberStatus.Liveness) -> MembershipUpdate {
             MembershipUpdate(
                 id: TestNetwork.id(index), name: "n", address: TestNetwork.address(index),
                 state: MemberState(bootEpoch: 1, incarnation: 0, liveness: liveness))

@@ -208,7 +208,7 @@ extension TestNetwork {
         }
     }
 
-    func liveness(of subject: Int, at index: Int) -> GrepvineMember.Liveness? {
+    func liveness(of subject: Int, at index: Int) -> MemberStatus.Liveness? {
         nodes[index]?.member(Self.id(subject))?.liveness
     }
 

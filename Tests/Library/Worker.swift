@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 
 /// One of the three processes of `Tests/System/test_library.py`, each with an embedded node.
@@ -44,7 +44,7 @@ struct Worker {
     ) async {
         report("calling \(key)")
         do {
-            let value = try await client.getOrCompute(key, as: String.self) {
+            let value = try await client.strings.getOrCompute(key) {
                 report("computing \(key)")
                 for await _ in gate {}
                 return name

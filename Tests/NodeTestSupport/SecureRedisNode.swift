@@ -41,7 +41,7 @@ final class SecureRedisNode {
             }
             test.advance(.milliseconds(50))
         }
-        throw GrepvineFailure(.timedOut, "the node did not reply")
+        throw GrepvineError.notApplied(.timedOut, "the node did not reply")
     }
 }
 

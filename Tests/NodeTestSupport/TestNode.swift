@@ -83,7 +83,7 @@ final class TestNode {
     var topology: Topology? { node.topology }
     var notReadyReason: String? { node.notReadyReason }
     var metrics: NodeMetrics { node.metrics }
-    var members: [GrepvineMember] { node.members() }
+    var members: [MemberStatus] { node.members() }
     var effects: [NodeEffect] { node.effects }
     /// The values of the samples in `/metrics`, by their names and labels without `grepvine_`.
     var samples: [String: String] {

@@ -26,13 +26,13 @@ final class TestRPCClient {
 
     /// Sends a client's hello and returns the failure if it is rejected.
     @discardableResult
-    func logIn(_ credentials: Credentials? = nil) throws -> GrepvineFailure? {
+    func logIn(_ credentials: Credentials? = nil) throws -> GrepvineError? {
         var hello = HandshakeHello(role: .client, cluster: "", name: "test")
         hello.credentials = credentials
         return try greet(hello)
     }
 
-    func greet(_ hello: HandshakeHello) throws -> GrepvineFailure? {
+    func greet(_ hello: HandshakeHello) throws -> GrepvineError? {
         guard let reply = send(.hello, hello.encoded()).first else { throw Self.silence }
         guard reply.header.kind != FrameKind.welcome.rawValue else { return nil }
         return try reply.body.withUnsafeBytes { try HandshakeRejection(decoding: $0).failure }
@@ -46,7 +46,7 @@ final class TestRPCClient {
     }
 
     /// Returns the code with which a request fails; nil if it succeeds.
-    func failure(of request: Request, clock: UInt64 = 0) throws -> GrepvineFailure.Code? {
+    func failure(of request: Request, clock: UInt64 = 0) throws -> GrepvineError.Code? {
         if case .failure(let failure) = try call(request, clock: clock) {
             failure.code
         } else {
@@ -92,7 +92,7 @@ final class TestRPCClient {
         }
     }
 
-    private static let silence = GrepvineFailure(.disconnected, "the node sent no reply")
+    private static let silence = GrepvineError.notApplied(.disconnected, "the node sent no reply")
 }
 
 /// A node that requires authentication, with the keys `team/a` and `other/a`.
@@ -112,7 +112,7 @@ final class SecureTestNode {
     func change(_ request: AccessRequest) throws -> AccessReport {
         switch try admin.call(.access(request)) {
         case .access(let report): return report
-        case let other: throw GrepvineFailure(.badRequest, "unexpected response \(other)")
+        case let other: throw GrepvineError.notApplied(.badRequest, "unexpected response \(other)")
         }
     }
 

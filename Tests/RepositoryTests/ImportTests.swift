@@ -41,16 +41,16 @@ enum ImportGraph {
             "GrepvineDataTypes", "GrepvineTransport", "GrepvineReplication", "CLua",
         ]),
         "Server": nodeModules.union(system)
-            .union(["GrepvineClient", "COpenSSL", "Dispatch"]),
-        "Testing": lowerLayers.union(["GrepvineEngine", "GrepvineClient", "GrepvineServer"])
+            .union(["Grepvine", "COpenSSL", "Dispatch"]),
+        "Testing": lowerLayers.union(["GrepvineEngine", "Grepvine", "GrepvineServer"])
             .union(["Foundation", "FoundationEssentials"]),
         "Simulation": nodeModules,
         "Commit": [],
-        "Tools": lowerLayers.union(system).union(["GrepvineClient", "GrepvineReports", "CZlib"])
+        "Tools": lowerLayers.union(system).union(["Grepvine", "GrepvineReports", "CZlib"])
             .union(["GrepvineCompression", "Foundation", "FoundationEssentials"])
             .subtracting(["GrepvineStorage"]),
         "grepvine": nodeModules.union(system).union(["GrepvineTools"])
-            .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
+            .union(["Grepvine", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
             .union(["CWebConsole", "Foundation", "FoundationEssentials"]),
         "grepvine-sim": core.union([
             "GrepvineSimulation", "GrepvineReplication", "GrepvineTransport", "Glibc", "Darwin",

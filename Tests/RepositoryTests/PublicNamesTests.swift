@@ -6,7 +6,7 @@ struct PublicNamesTests {
 
     /// Returns the name that `line` declares if it is a public top-level declaration.
     private static func name(declaredBy line: String) -> String? {
-        guard line.hasPrefix("public ") else { return nil }
+        guard line.trimmingPrefix("@nonexhaustive ").hasPrefix("public ") else { return nil }
         let words = line.split { !$0.isLetter && !$0.isNumber && $0 != "_" }.map(String.init)
         guard let kind = words.firstIndex(where: kinds.contains), kind + 1 < words.count else {
             return nil
@@ -21,27 +21,22 @@ struct PublicNamesTests {
         }
         #expect(names.contains("GrepvineClient") && names.contains("GrepvineServer"))
         let others = names.filter { !$0.hasPrefix("Grep") && !$0.hasPrefix("Node") }
-        #expect(others.sorted() == ["withClient", "withServer", "withTestCluster"])
+        #expect(others.sorted() == ["withGrepvineClient", "withServer", "withTestCluster"])
     }
 
     /// The public top-level names of the client's modules. Add one only if applications need it.
     private static let clientNames = """
-        GrepEncodings GrepEvent GrepFilter GrepHit GrepQuery GrepStream GrepSummary
-        GrepCount GrepGrouping
+        GrepCount GrepEvent GrepFilter GrepGrouping GrepHit GrepQuery GrepStream GrepSummary
         GrepvineAddress GrepvineClient GrepvineClientConfiguration GrepvineCredentials
-        GrepvineFailure GrepvineMember GrepvineSecretKey GrepvineTLSConfiguration withClient
+        GrepvineError GrepvineSecretKey GrepvineTLSConfiguration withGrepvineClient
+        GrepvineKeyspace GrepvineKeyspaceProtocol GrepvineBytesConvertible GrepvineComputePolicy
         GrepvineBatchResult GrepvineCondition GrepvineConsistency GrepvineContentType
-        GrepvineDecodedEntry GrepvineEntry GrepvineExpiration GrepvineKey GrepvineKeyConvertible
-        GrepvineLease GrepvineNamespace GrepvineSession GrepvineTime GrepvineTimeToLive
-        GrepvineValueConvertible GrepvineVersion GrepvineWriteReceipt
+        GrepvineEntry GrepvineExpiration GrepvineKey GrepvineLease GrepvineSession GrepvineTime
+        GrepvineVersion GrepvineWriteReceipt
         GrepvineNearCacheConfiguration GrepvineNearCacheStatistics
-        GrepvineClosureLogger GrepvineHooks GrepvineLogEvent GrepvineLogger GrepvineMetricsRecorder
+        GrepvineHooks GrepvineLogEvent GrepvineLogger GrepvineMetricsRecorder
         GrepvineSpan GrepvineSpanAttribute GrepvineTracer
-        GrepvineFinishedSpan GrepvineSpanBatch GrepvineSpanSink
-        GrepvineChange GrepvineCheckpoint GrepvineFeed GrepvineFeedEvent
-        GrepvineFeedStart GrepvineGap GrepvineTop
-        GrepvineCommand GrepvineReply GrepvineHash GrepvineSet GrepvineSortedSet
-        GrepvineMessage GrepvineSubscription
+        GrepvineChange GrepvineFeedEvent GrepvineFeedStart GrepvineMessage GrepvineReply
         """.split(whereSeparator: \.isWhitespace).map(String.init)
 
     @Test("the client and the modules below it export only the listed names")

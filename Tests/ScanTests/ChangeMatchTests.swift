@@ -60,7 +60,7 @@ struct ChangeMatchTests {
         var query = GrepQuery(pattern)
         (query.options.ignoresCase, query.options.wholeWords) = (rarely(), rarely())
         (query.options.inverted, query.options.endsLinesWithCRLF) = (rarely(), rarely())
-        query.output = .init(rawValue: .random(in: 0..<8, using: &random)) ?? .lines
+        query.output = GrepQuery.Output(number: .random(in: 0..<8, using: &random)) ?? .lines
         query.binary = .init(rawValue: .random(in: 0..<5, using: &random)) ?? .text
         (query.contextBefore, query.contextAfter) = (rarely() ? 2 : 0, rarely() ? 1 : 0)
         query.limitPerDocument = rarely() ? 1 : nil

@@ -40,14 +40,15 @@ struct SweepTests {
                 fixture.set(key(number), document(needle))
                 fixture.delete(key(number))
             case 2: fixture.set(GrepvineKey("\"\(needle)\" \(number)"), document())
-            case 10, 11:
-                // An expiry lengthens the record's header.
-                let isMatch = number % spacing == 11
+            case 10...15:
+                // An expiry and a stamp each lengthen the record's header.
+                let isMatch = number % 2 == 1
                 let record = Record(
                     key: key(number),
                     version: GrepvineVersion(clock: .init(rawValue: 1), origin: 1),
-                    expiry: GrepvineTime(milliseconds: 1 << 44),
-                    value: isMatch ? document(needle) : document())
+                    expiry: number % spacing < 14 ? GrepvineTime(milliseconds: 1 << 44) : nil,
+                    value: isMatch ? document(needle) : document(),
+                    stamp: number % spacing < 12 ? 0 : .max)
                 let outcome = fixture.store.merge(batch: [record])
                 #expect(outcome == .accepted)
                 if isMatch { matching.append(key(number)) }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 import Testing
@@ -11,7 +11,7 @@ struct EmbeddingTests {
         var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.node.name = "n"
-        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        configuration.hooks.logger = GrepvineLogger { _ in }
         return configuration
     }
 
@@ -55,7 +55,7 @@ struct EmbeddingTests {
         for (expected, mistake) in mistakes {
             var configuration = Self.configuration
             mistake(&configuration)
-            let failure = #expect(throws: GrepvineFailure.self) {
+            let failure = #expect(throws: GrepvineError.self) {
                 try GrepvineServer(configuration)
             }
             #expect(failure?.code == .badConfiguration)
@@ -75,7 +75,7 @@ struct EmbeddingTests {
         try await running.value
         guard case .memberChanged(let member) = events[0],
             case .topologyChanged(let topology) = events[1], case .notReady? = events.last
-        else { throw GrepvineFailure(.badResponse, "\(events)") }
+        else { throw GrepvineError.notApplied(.badResponse, "\(events)") }
         #expect(member.name == "n" && topology.members == ["n"] && events[2] == .ready)
         var late: [GrepvineServerEvent] = []
         for try await event in server.events { late.append(event) }
@@ -87,11 +87,11 @@ struct EmbeddingTests {
         var configuration = Self.configuration
         configuration.node.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
         let server = try GrepvineServer(configuration)
-        let early = await #expect(throws: GrepvineFailure.self) { try await server.metrics() }
+        let early = await #expect(throws: GrepvineError.self) { try await server.metrics() }
         #expect(early?.code == .notRunning)
         let running = Task { try await server.run() }
         for try await case .notReady in server.events { break }
-        let late = await #expect(throws: GrepvineFailure.self) {
+        let late = await #expect(throws: GrepvineError.self) {
             try await server.whenReady(timeout: .zero)
         }
         #expect(late?.code == .timedOut && late?.message.contains("not joined") == true)
@@ -104,7 +104,7 @@ struct EmbeddingTests {
         }
         try await server.leave()
         try await running.value
-        let after = await #expect(throws: GrepvineFailure.self) {
+        let after = await #expect(throws: GrepvineError.self) {
             try await server.prometheusText()
         }
         #expect(after?.code == .notRunning)
@@ -120,8 +120,8 @@ struct EmbeddingTests {
                 ($0.timeout, $0.connectTimeout) = (.seconds(120), .seconds(120))
                 ($0.ownerTimeout, $0.hedgesReads) = (.seconds(120), false)
             }
-            try await client.set("k", "v")
-            for key in ["k", "k", "absent"] { _ = try await client.get(key) }
+            try await client.strings.set("k", "v")
+            for key in ["k", "k", "absent"] { _ = try await client.strings.get(key) }
             let metrics = try await server.metrics()
             #expect((metrics.keys, metrics.hits, metrics.misses, metrics.writes) == (1, 2, 1, 1))
             #expect(try await server.prometheusText().contains("grepvine_keyspace_hits_total 2\n"))
@@ -151,7 +151,8 @@ struct EmbeddingTests {
         request(until: 2)
         request(until: 9)
         #expect([step(.active, at: 0), step(.active, at: 1)] == ["propose", "wait"])
-        _ = departure.handleReply(GrepvineFailure(.conflict, "busy"), now: .start + .seconds(1))
+        _ = departure.handleReply(
+            GrepvineError.notApplied(.conflict, "busy"), now: .start + .seconds(1))
         #expect(step(.active, at: 2) == "1 the node has not left within 2.0 seconds: busy")
         #expect(step(.active, at: 2) == "propose")
         _ = departure.handleReply(nil, now: .start + .seconds(2))
@@ -159,5 +160,19 @@ struct EmbeddingTests {
             [step(.leaving, at: 3), step(.active, at: 4)] == ["wait", "1 the leave was aborted"])
         request(until: 6)
         #expect([step(nil, at: 5), step(nil, at: 6)] == ["wait", "stop"])
+    }
+
+    @Test("a refused leave is definite only if every proposal was", arguments: [false, true])
+    func departureOutcome(isFirstDefinite: Bool) {
+        var departure = Departure()
+        departure.add(.init(timeout: .seconds(9), deadline: .start + .seconds(9), caller: nil))
+        let first = GrepvineError(.timedOut, "no decision", isDefinite: isFirstDefinite)
+        _ = departure.handleReply(first, now: .start)
+        let step = departure.handleReply(.notApplied(.badRequest, "too few members"), now: .start)
+        guard case .fail(_, let failure) = step else {
+            Issue.record("the leave continues")
+            return
+        }
+        #expect(failure.isDefinite == isFirstDefinite)
     }
 }

@@ -11,7 +11,7 @@ struct LoopClockTests {
     func longIteration() throws {
         var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, nil)
-        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        configuration.hooks.logger = GrepvineLogger { _ in }
         let server = try GrepvineServer(configuration)
         defer { server.close() }
         let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)

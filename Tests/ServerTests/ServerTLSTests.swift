@@ -176,7 +176,7 @@ final class ServerTLSTests {
         for weaken in weakenings {
             var weak = secure
             weaken(&weak)
-            let failure = #expect(throws: GrepvineFailure.self) { try GrepvineServer(weak) }
+            let failure = #expect(throws: GrepvineError.self) { try GrepvineServer(weak) }
             #expect(failure?.message.contains("allowsInsecure") == true)
             weak.allowsInsecure = true
             _ = try weak.loadCertificates()

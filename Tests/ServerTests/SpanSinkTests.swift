@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 import Testing
@@ -23,12 +23,12 @@ struct SpanSinkTests {
         var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.node.name = "n"
-        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        configuration.hooks.logger = GrepvineLogger { _ in }
         (configuration.spanSink, configuration.node.tracing.sampleRatio) = (sink, 1)
         let before = SystemClock.wall().milliseconds
         try await withServer(configuration) { server in
             let client = try server.makeClient()
-            for _ in 0..<3 { _ = try await client.increment("n") }
+            for _ in 0..<3 { _ = try await client.strings.increment("n") }
         }
         let run = before - 1000...SystemClock.wall().milliseconds + 1000
         let spans = sink.received.flatMap { $0.makeSpans() }

@@ -56,7 +56,7 @@ struct HistoryCheckerTests {
         _ text: String, _ number: UInt64, expiry: GrepvineTime? = nil
     ) -> HistoryChecker.Outcome {
         .entry(
-            GrepvineEntry(
+            StoredEntry(
                 value: Array(text.utf8), contentType: .text, version: version(number),
                 expiry: expiry, mayBeStale: false))
     }
@@ -197,7 +197,7 @@ struct HistoryCheckerTests {
 
     @Test("reading a definitely failed write is a violation, before or after the failure")
     func denied() {
-        let failure = HistoryChecker.Outcome.failed(GrepvineFailure(.unavailable, "no"))
+        let failure = HistoryChecker.Outcome.failed(GrepvineError.notApplied(.unavailable, "no"))
         let before = violations { builder in
             let write = builder.begin(.set(value: Array("a".utf8), expiry: nil))
             builder.end(write, failure)
@@ -272,7 +272,8 @@ struct HistoryCheckerTests {
             } == [])
         let failed = violations { builder in
             builder.set("a", 10)
-            builder.end(builder.begin(.delete), .failed(GrepvineFailure(.unavailable, "no")))
+            builder.end(
+                builder.begin(.delete), .failed(GrepvineError.notApplied(.unavailable, "no")))
             builder.getNothing()
         }
         #expect(failed.count == 1)

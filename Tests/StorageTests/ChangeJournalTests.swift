@@ -93,6 +93,8 @@ struct ChangeJournalTests {
         store.merge(.tombstone("absent", .at(4)))
         store.merge(
             Record(key: InternalKey.chunk([1], of: "a"), version: .at(5), contentType: .chunk))
+        store.merge(Record(key: TagKey.named("t"), version: .at(4), contentType: .tag))
+        store.merge(.tombstone(TagKey.named("t"), .at(5)))
         _ = store.store.merge(batch: [Record(key: "b", version: .at(6)), .tombstone("a", .at(6))])
         #expect(store.remove("b", ifVersion: .at(6)))
         journal.isPaused = true

@@ -92,6 +92,22 @@ struct SpillTests {
         #expect(seen == count, "a search finds each record once")
     }
 
+    @Test("a spilled value keeps its stamp")
+    func stamp() {
+        var store = Self.store(FakeSegmentLog())
+        let record = Record(key: Self.key(0), version: .at(1), value: Self.value(0, 1), stamp: 7)
+        let hash = store.hash(of: record.key)
+        record.encoded().withUnsafeBytes {
+            _ = store.merge(RecordView(start: $0.baseAddress!), hash: hash)
+        }
+        for number in 1..<3 * Self.limit / 1000 {
+            #expect(Self.put(number, 2, Self.value(number, 2), in: &store) == .accepted)
+        }
+        let isSpilled = store.find(record.key)?.isStub == true
+        #expect(isSpilled)
+        #expect(Self.get(0, in: &store) == record)
+    }
+
     @Test("a store that may not evict spills, and evicts those values once it may (E1)")
     func suspendedEviction() {
         var store = RecordStore(

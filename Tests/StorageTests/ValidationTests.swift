@@ -12,6 +12,8 @@ struct ValidationTests {
             contentType: .json, value: Array("{\"a\": 1}".utf8)),
         Record.tombstone("gone", .at(0x1234_5678_9abc, 77)),
         Record(key: "line", version: .at(9), value: Array("one\ntwo\n\0\n".utf8)),
+        Record(key: "stamped", version: .at(2), value: [1], stamp: .max),
+        Record(key: "both", version: .at(2), expiry: GrepvineTime(milliseconds: 5), stamp: 1),
     ]
 
     private static func encoded(_ record: Record) -> [UInt8] {
@@ -20,7 +22,7 @@ struct ValidationTests {
                 let source = RecordWriter.Source(
                     key: key, version: record.version, kind: record.kind, expiry: record.expiry,
                     contentType: record.contentType, partition: Partition(of: record.key),
-                    value: value)
+                    value: value, stamp: record.stamp)
                 var bytes = [UInt8](repeating: 0xaa, count: source.size)
                 bytes.withUnsafeMutableBytes { bytes in
                     if let start = bytes.baseAddress { RecordWriter.write(source, at: start) }
@@ -47,6 +49,8 @@ struct ValidationTests {
         let bytes = Self.encoded(record)
         #expect(Self.decoded(bytes, checkingCRC: true) == record)
         #expect(Self.decoded(bytes + [1, 2, 3], checkingCRC: true) == record)
+        #expect(record.encoded().dropFirst(4) == bytes.dropFirst(4))
+        #expect(bytes.withRawSpan { Record(decoding: $0) } == record)
     }
 
     @Test("a truncated record is rejected", arguments: records)
@@ -92,9 +96,11 @@ struct ValidationTests {
         let end = value + record.value.count
         let flags = bytes[RecordLayout.flags + 1]
         let wrong: [(position: Int, byte: UInt8)] = [
-            // A tombstone with a value, a stub, a compressed value, and an unknown flag.
+            // A tombstone with a value, a stub, a compressed value, a missing stamp and an unknown
+            // flag.
             (RecordLayout.flags + 1, flags | 1 << 2), (RecordLayout.flags + 1, flags | 1 << 4),
             (RecordLayout.flags + 1, flags | 1 << 5), (RecordLayout.flags + 1, flags | 1 << 6),
+            (RecordLayout.flags + 1, flags | 1 << 7),
             // An expiry without its flag, and a negative expiry.
             (RecordLayout.flags + 1, flags & ~(1 << 3)), (value - 1, 0x80),
             (RecordLayout.flags, bytes[RecordLayout.flags] ^ 1),
@@ -105,6 +111,18 @@ struct ValidationTests {
             var corrupt = bytes
             corrupt[position] = byte
             #expect(Self.decoded(corrupt, checkingCRC: false) == nil)
+        }
+    }
+
+    @Test("a stamp of 0 and a stamped tombstone are rejected")
+    func stamps() {
+        let record = Self.records[5]
+        var (zero, tombstone) = (record.encoded(), record.encoded())
+        zero[RecordLayout.headerSize + record.key.bytes.count + 8] = 0
+        tombstone[RecordLayout.flags + 1] |= UInt8(RecordLayout.isTombstone >> 8)
+        for bytes in [zero, tombstone] {
+            #expect(Self.decoded(bytes, checkingCRC: false) == nil)
+            #expect(bytes.withRawSpan { Record(decoding: $0) } == nil)
         }
     }
 

@@ -33,7 +33,7 @@ let features = [
 ]
 let strict = features.map { SwiftSetting.enableUpcomingFeature($0) }
     + [.treatAllWarnings(as: .error)]
-let products = ["GrepvineClient", "GrepvineNode"].map {
+let products = ["Grepvine", "GrepvineNode"].map {
     Target.Dependency.product(name: $0, package: "grepvine")
 }
 let package = Package(

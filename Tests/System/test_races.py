@@ -104,7 +104,8 @@ def test_the_nodes_of_one_process_have_no_data_race(build, reports, new_cluster)
     cluster.launch(node)
     cluster.await_healthy()
     with repeating(lambda: search(node), pause=0.5):
-        node.require("bench", "--keys", 500, "--clients", 4, "--rounds", 1, "--timeout", "60s")
+        node.require("bench", "--keys", 500, "--clients", 4, "--rounds", 1, "--seconds", 4,
+                     "--test", "get,set,incr", "--timeout", "60s")
     assert (node.stop(), reports()) == (0, "")
 
 

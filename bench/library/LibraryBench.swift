@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 
 /// The parts of `bench/library.py` and `bench/soak.py` that need a Swift program. It uses only the
 /// public API. A measurement prints one line for each figure: a name and a time in nanoseconds.
@@ -25,20 +25,21 @@ enum LibraryBench {
         case "hit": try await NearCacheBench(seeds: seeds).measureHits()
         case "invalidation": try await NearCacheBench(seeds: seeds).measureInvalidations()
         case "embedded": try await EmbeddedNodeBench.measure()
-        default: throw Failure("expected `hit PORT…`, `invalidation PORT…`, `embedded` or `soak`")
+        case "tags": try await TagBench.measure()
+        default:
+            throw Failure(
+                "expected `hit PORT…`, `invalidation PORT…`, `embedded`, `tags` or `soak`")
         }
     }
 
     /// Writes all keys to all of their owners.
     static func load(_ client: GrepvineClient) async throws {
-        for key in keys { try await client.set(key, value, consistency: .all) }
+        for key in keys { try await client.bytes.with(consistency: .all).set(key, value) }
     }
 
     /// Reads a key that `load` has written.
-    static func read(_ key: String, _ client: GrepvineClient, at level: GrepvineConsistency? = nil)
-        async throws
-    {
-        guard try await client.get(key, consistency: level)?.value.count == value.count else {
+    static func read(_ key: String, _ keyspace: GrepvineKeyspace<[UInt8]>) async throws {
+        guard try await keyspace.get(key)?.count == value.count else {
             throw Failure("\(key) has lost its value")
         }
     }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 
 /// Measures a client with a near cache and one without, on a cluster in other processes.
 struct NearCacheBench {
@@ -11,12 +11,13 @@ struct NearCacheBench {
     func measureHits() async throws {
         try await withClients { cached, plain in
             let misses = try statistics(of: cached).misses
+            let (near, quorum) = (cached.bytes, plain.bytes.with(consistency: .quorum))
             try await TimedCall.compare(
                 TimedCall(name: "hit", callsPerRound: 10_000) {
-                    try await LibraryBench.read($0, cached)
+                    try await LibraryBench.read($0, near)
                 },
                 TimedCall(name: "quorum-get", callsPerRound: 200) {
-                    try await LibraryBench.read($0, plain, at: .quorum)
+                    try await LibraryBench.read($0, quorum)
                 })
             let missed = try statistics(of: cached).misses - misses
             guard missed <= LibraryBench.keys.count else {
@@ -36,8 +37,8 @@ struct NearCacheBench {
                 // The pause keeps the writes out of step with the nodes' timers.
                 try await Task.sleep(for: .microseconds(Int.random(in: 0...4000)))
                 let (start, text) = (ContinuousClock.now, "\(number)")
-                async let receipt = plain.set(key, text, consistency: .quorum)
-                try await poll("\(key) has changed") { try await cached.get(key)?.text == text }
+                async let receipt = plain.strings.with(consistency: .quorum).set(key, text)
+                try await poll("\(key) has changed") { try await cached.strings.get(key) == text }
                 delays.append(start.duration(to: .now))
                 _ = try await receipt
             }
@@ -53,9 +54,9 @@ struct NearCacheBench {
     ) async throws {
         var configuration = GrepvineClientConfiguration(seeds: seeds)
         configuration.nearCache = GrepvineNearCacheConfiguration()
-        try await withClient(GrepvineClientConfiguration(seeds: seeds)) { plain in
+        try await withGrepvineClient(GrepvineClientConfiguration(seeds: seeds)) { plain in
             try await LibraryBench.load(plain)
-            try await withClient(configuration) { cached in
+            try await withGrepvineClient(configuration) { cached in
                 for key in LibraryBench.keys { try await fill(cached, with: key) }
                 try await body(cached, plain)
             }
@@ -66,7 +67,7 @@ struct NearCacheBench {
     private func fill(_ client: GrepvineClient, with key: String) async throws {
         let hits = try statistics(of: client).hits
         try await poll("\(key) is cached") {
-            _ = try await client.get(key)
+            _ = try await client.bytes.get(key)
             return try statistics(of: client).hits > hits
         }
     }

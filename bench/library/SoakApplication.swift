@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 
 /// The Swift service of the soak test. It runs the requests on standard input concurrently through
 /// one client; `bench/support/soak_applications.py` describes the lines and the environment.
@@ -20,7 +20,7 @@ enum SoakApplication {
             while let line = readLine() { input.yield(line) }
             input.finish()
         }
-        try await withClient(configuration) { client in
+        try await withGrepvineClient(configuration) { client in
             await withDiscardingTaskGroup { group in
                 for await line in lines { group.addTask { await answer(line, client) } }
             }
@@ -34,9 +34,9 @@ enum SoakApplication {
         var (outcome, text) = ("ok", [UInt8]())
         do {
             if fields.count > 2 {
-                try await client.set(key, fields[2], expiration: .after(.seconds(3600)))
+                try await client.bytes.set(key, fields[2], expiration: .after(.seconds(3600)))
             } else {
-                text = try await client.get(key)?.value ?? []
+                text = try await client.bytes.get(key) ?? []
             }
         } catch {
             (outcome, text) = ("error", Array("\(error)".utf8))

@@ -1,3 +1,5 @@
+import Glibc
+
 /// A call whose time is measured, one call at a time.
 struct TimedCall {
     private static let rounds = 101
@@ -5,6 +7,8 @@ struct TimedCall {
     let name: String
     /// The number of calls between two readings of the clock.
     let callsPerRound: Int
+    /// Whether the time is the CPU time of the whole process, and not the wall time.
+    var measuresCPU = false
     let call: (_ key: String) async throws -> Void
 
     /// Runs the calls in alternating rounds, and reports the time of each in its median round.
@@ -22,10 +26,11 @@ struct TimedCall {
 
     private func meanTime(in round: Int) async throws -> Duration {
         let keys = LibraryBench.keys
-        let start = ContinuousClock.now
+        let (start, startCPU) = (ContinuousClock.now, clock())
         for number in round * callsPerRound..<(round + 1) * callsPerRound {
             try await call(keys[number % keys.count])
         }
-        return start.duration(to: .now) / callsPerRound
+        let time = measuresCPU ? .microseconds(clock() - startCPU) : start.duration(to: .now)
+        return time / callsPerRound
     }
 }

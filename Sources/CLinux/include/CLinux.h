@@ -2,7 +2,7 @@
 // memory mappings and processes. Unless documented otherwise, a function that fails returns -errno.
 #pragma once
 #ifndef __linux__
-#error "A Grepvine node needs Linux. Only the GrepvineClient product builds on other systems."
+#error "A Grepvine node needs Linux. Only the Grepvine library builds on other systems."
 #endif
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE

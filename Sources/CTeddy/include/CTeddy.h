@@ -35,7 +35,7 @@ typedef struct {
     uint8_t value_length, key_length, flags, type, header_size;
     // A record is a string in place if it has a lower type and none of the other flags.
     uint8_t first_other_type;
-    uint16_t other_flags, expiry_flag;
+    uint16_t other_flags, expiry_flag, stamp_flag;
 } grepvine_record_layout;
 
 // Passes over the records of a log from the offset `start`, as long as they are strings in place

@@ -5,7 +5,7 @@ import GrepvineTransport
 /// the client or a node is overloaded, and grows with each reply.
 struct BatchWindow<Output: Sendable>: Sendable {
     typealias Item = (key: GrepvineKey, request: TypedRequest<Output>)
-    typealias Outcome = (key: GrepvineKey, result: Result<Output, GrepvineFailure>)
+    typealias Outcome = (key: GrepvineKey, result: Result<Output, GrepvineError>)
 
     private let client: GrepvineClient
     private let timeout: Duration
@@ -24,7 +24,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
     private var inFlight: ArraySlice<(item: Item, call: PendingCall)> = []
     private var bytesInFlight = 0
     /// The last rejection of each request that waits to be sent again.
-    private var rejections: [GrepvineKey: GrepvineFailure] = [:]
+    private var rejections: [GrepvineKey: GrepvineError] = [:]
     private var outcomes: [Outcome] = []
 
     /// - Parameters:
@@ -72,7 +72,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
             maySend ? (unsent.removeFirst(), nil) : inFlight.removeFirst() as (Item, PendingCall)
         do {
             if let call { try await receive(item, call) } else { try await send(item) }
-        } catch let failure as GrepvineFailure {
+        } catch let failure as GrepvineError {
             guard failure.code == .overloaded, failure.isDefinite, remainingTime > .zero,
                 SystemClock.instant() - succeededAt < overloadTimeout
             else {
@@ -89,11 +89,11 @@ struct BatchWindow<Output: Sendable>: Sendable {
     private var remainingTime: Duration { deadline - SystemClock.instant() }
 
     private mutating func send(_ item: Item) async throws {
-        try client.validate(item.key)
+        try item.key.validate()
         let remaining = remainingTime
         guard remaining > .zero else {
             throw rejections[item.key]
-                ?? GrepvineFailure(
+                ?? GrepvineError.notApplied(
                     .timedOut, "the batch timed out after \(timeout); nothing was sent")
         }
         let call = try await client.submitOnceStarted(

@@ -46,7 +46,7 @@ struct FeedFailover {
     /// Records a failure and returns whether to try again. `node` is nil if no node received the
     /// request.
     mutating func retries(
-        after failure: GrepvineFailure, from node: GrepvineAddress?, at now: Instant
+        after failure: GrepvineError, from node: GrepvineAddress?, at now: Instant
     ) -> Bool {
         // If this client was shut down, the next attempt fails with `notRunning`.
         guard failure.isRetryable || [.unknownStream, .cancelled].contains(failure.code) else {

@@ -38,7 +38,7 @@ package final class FeedReader {
             try Task.checkCancellation()
             do {
                 if let batch = try await fetch(maxUpdates) { return batch }
-            } catch let failure as GrepvineFailure {
+            } catch let failure as GrepvineError {
                 try await recover(from: failure)
                 if failover.reportsOutage(at: SystemClock.instant()) {
                     return ChangeBatch(
@@ -55,7 +55,7 @@ package final class FeedReader {
         if isFirst { query.maxBatchEvents = min(query.maxBatchEvents, maxUpdates) }
         let reply = if let stream { try await poll(stream) } else { try await open() }
         guard case .changes(var batch) = try reply.response() else {
-            throw GrepvineFailure.unexpectedResponse
+            throw GrepvineError.unexpectedResponse
         }
         stream = (batch.stream, reply.connection)
         let now = SystemClock.instant()
@@ -109,14 +109,14 @@ package final class FeedReader {
     }
 
     /// Closes the failed stream and waits before the next attempt, or throws if there is none.
-    private func recover(from failure: GrepvineFailure) async throws {
+    private func recover(from failure: GrepvineError) async throws {
         let wasOpen = stream != nil
         close()
         guard failover.retries(after: failure, from: node, at: SystemClock.instant()) else {
             throw failure
         }
         guard progress.canResume else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 failure.code,
                 "the feed was interrupted after more than \(FeedProgress.maxListedKeys) existing"
                     + " keys, and must be started again: \(failure.message)")
@@ -154,7 +154,7 @@ extension ChangeBatch {
 extension ChangeQuery {
     /// Throws if a node could not decode the query, or if its grep has a property that applies only
     /// to a search that ends.
-    fileprivate func check() throws(GrepvineFailure) {
+    fileprivate func check() throws(GrepvineError) {
         try GrepvineKey.checkPrefix(grep?.keyPrefix ?? prefix)
         guard let grep else { return }
         try grep.checkLimits()
@@ -164,6 +164,7 @@ extension ChangeQuery {
             ("atLeast", !grep.atLeast.isEmpty),
         ]
         guard let (name, _) = properties.first(where: \.1) else { return }
-        throw GrepvineFailure(.badRequest, "the query of a followed grep must not set \(name)")
+        throw GrepvineError.notApplied(
+            .badRequest, "the query of a followed grep must not set \(name)")
     }
 }

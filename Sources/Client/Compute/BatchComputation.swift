@@ -1,36 +1,43 @@
 public import GrepvineDistCore
 
-extension GrepvineClient {
-    /// Returns the values of many keys decoded from JSON, and computes those that are missing in
-    /// one call of a closure.
+extension GrepvineKeyspace {
+    /// Returns many values, and computes those that are missing in one call of a closure.
     ///
-    ///     let users = try await client.getOrCompute(keys, as: User.self) { missing in
-    ///         try await database.users(for: missing)
+    ///     let page = try await users.getOrCompute([7, 8, 9]) { missing in
+    ///         try await database.users(missing)
     ///     }
     ///
     /// A result is not stored if its key is written or deleted meanwhile. Unlike the call for one
-    /// key, this one takes no leases, so concurrent callers may compute the same value.
+    /// key, this one takes no leases, so concurrent callers may compute the same value. The timeout
+    /// applies to each batch of requests, and not to `compute`.
     ///
     /// - Parameters:
-    ///   - keys: The keys. Duplicates are read once.
-    ///   - type: The type of the values. A stored value of another type counts as missing.
-    ///   - expiration: When the computed values expire.
-    ///   - tags: The tags of all values, for ``invalidate(tag:timeout:)``.
-    ///   - compute: Returns the values of the missing keys, which it gets in the order of `keys`.
-    ///     It runs in the caller's task, and not at all if no key is missing.
-    /// - Returns: The values by key, without the keys that `compute` has left out.
+    ///   - ids: The keys without the prefix. Duplicates are read once.
+    ///   - policy: The lifetime and the tags of all values. A stale value counts as missing, and
+    ///     "not found" is not remembered.
+    ///   - compute: Returns the values of the missing IDs, which it gets in the order of `ids`. It
+    ///     runs in the caller's task, and not at all if no ID is missing. Its reads bypass the near
+    ///     cache.
+    /// - Returns: The values by ID, without those that `compute` has left out.
     /// - Throws: The error thrown by `compute`, `CancellationError`, or a refused permission.
-    public func getOrCompute<Value: Codable & Sendable>(
-        _ keys: some Sequence<some GrepvineKeyConvertible>, as type: Value.Type,
-        expiration: GrepvineExpiration = .never, tags: [String] = [],
-        _ compute: (_ missing: [GrepvineKey]) async throws -> [GrepvineKey: Value]
+    public func getOrCompute<ID: GrepvineBytesConvertible & Hashable>(
+        _ ids: some Sequence<ID>, policy: GrepvineComputePolicy = GrepvineComputePolicy(),
+        _ compute: (_ missing: [ID]) async throws -> [ID: Value]
     ) async throws -> [GrepvineKey: Value] {
-        var seen: Set<GrepvineKey> = []
-        let keys = keys.map(\.grepvineKey).filter { seen.insert($0).inserted }
-        let policy = ComputePolicy<Value>(json: self).with(expiration, .zero, nil, tagSet(tags))
-        return try await observe(.getOrComputeMany, batchSize: keys.count) {
-            try await BatchComputation(client: self, policy: policy).values(of: keys, compute)
+        var (keys, idsByKey): ([GrepvineKey], [GrepvineKey: ID]) = ([], [:])
+        for id in ids {
+            let key = key(for: id)
+            if idsByKey.updateValue(id, forKey: key) == nil { keys.append(key) }
         }
+        let computation = BatchComputation(
+            operations: operations, rules: ComputeRules(policy, codec, isOptional: false))
+        let values = try await client.observe(.getOrComputeMany, batchSize: keys.count) {
+            try await computation.values(of: keys) { missing in
+                let computed = try await compute(missing.compactMap { idsByKey[$0] })
+                return Dictionary(computed.map { (key(for: $0), $1) }) { $1 }
+            }
+        }
+        return Dictionary(uniqueKeysWithValues: values.map { (droppingPrefix(of: $0), $1) })
     }
 }
 
@@ -39,31 +46,33 @@ private struct BatchComputation<Value: Sendable>: Sendable {
     /// The version that each key must still have for its result to be stored.
     typealias Versions = [GrepvineKey: GrepvineVersion]
 
-    let client: GrepvineClient
-    let policy: ComputePolicy<Value>
+    let operations: KeyOperations
+    let rules: ComputeRules<Value>
+
+    private var client: GrepvineClient { operations.client }
 
     func values(
         of keys: [GrepvineKey], _ compute: ([GrepvineKey]) async throws -> [GrepvineKey: Value]
-    ) async throws
-        -> [GrepvineKey: Value]
-    {
-        var (failed, tags): (Set<GrepvineKey>, TagSet) = ([], policy.tags)
-        let entries = try await client.entries(of: keys + tags.keys(toCheck: keys), nil) {
+    ) async throws -> [GrepvineKey: Value] {
+        var failed: Set<GrepvineKey> = []
+        let level = rules.tags.keys.isEmpty ? nil : client.tagLevel(for: keys)
+        let entries = try await operations.entries(of: keys + rules.tags.keys, defaultLevel: level)
+        {
             try tolerate($1)
             failed.insert($0)
-        } options: { _ in
-            (nil, nil)
         }
         var (values, replaced, absent): ([GrepvineKey: Value], Versions, [GrepvineKey]) = (
             [:], [:], []
         )
+        var stamp = rules.tags.stamp(in: entries)
         for key in keys where !failed.contains(key) {
             guard let entry = entries[key] else {
                 absent.append(key)
                 continue
             }
-            if tags.isCurrent(entry.version, of: key, in: entries) {
-                values[key] = policy.value(of: entry)
+            operations.session?.record(entry.version, of: key)
+            if entry.isCurrent(for: stamp), !rules.isStale(entry, at: client.clusterTime) {
+                values[key] = rules.value(of: entry)
                 if values[key] == nil { client.instruments?.increment(.unreadableValues) }
             }
             if values[key] == nil { replaced[key] = entry.version }
@@ -73,11 +82,13 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         client.instruments?.increment(.computeMisses, by: missing.count)
         guard !missing.isEmpty else { return values }
 
-        var generations: [GrepvineVersion] = []
         do {
-            if let problem = policy.problem { throw problem }
-            if failed.count < missing.count { generations = try await client.generations(of: tags) }
-        } catch let failure as GrepvineFailure {
+            if let problem = rules.problem { throw problem }
+            if !replaced.isEmpty || !absent.isEmpty {
+                stamp = try await rules.tags.currentStamp(
+                    client, creating: true, timeout: operations.timeout)
+            }
+        } catch let failure as GrepvineError {
             try tolerate(failure)
             (replaced, absent) = ([:], [])
         }
@@ -85,16 +96,16 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             absent.map { ($0, .sharedPlaceholder) }, accepting: [.ok, .null])
         let renewal = Task { await renew(placeholders) }
         defer { renewal.cancel() }
-        client.instruments?.increment(.computations)
-        let computed = try await client.within(nil) { try await compute(missing) }
+        let isStored = !replaced.isEmpty || !placeholders.isEmpty
+        let computed = try await client.compute(isStored: isStored) { try await compute(missing) }
         renewal.cancel()
         let versions = replaced.merging(await renewal.value) { $1 }
         let results = missing.compactMap { key in computed[key].map { (key, $0) } }
-        try await store(results, over: versions, generations)
+        try await store(results, over: versions, stamp)
         return values.merging(results) { $1 }
     }
 
-    private func tolerate(_ failure: GrepvineFailure) throws(GrepvineFailure) {
+    private func tolerate(_ failure: GrepvineError) throws(GrepvineError) {
         guard client.computes(despite: failure) else { throw failure }
     }
 
@@ -112,27 +123,20 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         return placeholders
     }
 
-    private func store(
-        _ results: [(GrepvineKey, Value)], over versions: Versions, _ generations: [GrepvineVersion]
-    )
+    private func store(_ results: [(GrepvineKey, Value)], over versions: Versions, _ stamp: UInt64)
         async throws
     {
-        let stored = try await send(
-            results.compactMap { key, value in
-                guard let version = versions[key], let value = try? policy.stored(value) else {
-                    return nil
-                }
-                return (key, .fill(ifVersion: version, value))
-            })
-        client.instruments?.increment(.unstoredComputations, by: results.count - stored.count)
-        guard !policy.tags.isEmpty else { return }
-        let stamps = stored.map {
-            (policy.tags.stampKey(of: $0), policy.tags.stamp(of: $1, generations))
+        let steps = results.compactMap { key, value -> (GrepvineKey, ComputeCommand)? in
+            guard let version = versions[key], let value = try? rules.stored(value, stamp: stamp)
+            else { return nil }
+            return (key, .fill(ifVersion: version, value))
         }
-        let outcome = try await client.set(
-            Dictionary(uniqueKeysWithValues: stamps), expiration: policy.stampExpiration)
-        if let failure = outcome.failures.values.first {
-            client.log("computed-value-not-stored", failure)
+        do {
+            let stored = try await send(steps)
+            client.instruments?.increment(.unstoredComputations, by: results.count - stored.count)
+            for (key, version) in stored { operations.session?.record(version, of: key) }
+        } catch let error as GrepvineError {
+            throw error.with(.partial)
         }
     }
 
@@ -145,14 +149,14 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         let items = steps.map {
             (key: $0, request: TypedRequest.outcome(of: AtomicCommand($1), on: $0))
         }
-        var (versions, failure): (Versions, GrepvineFailure?) = ([:], nil)
+        var (versions, failure): (Versions, GrepvineError?) = ([:], nil)
         // A full cluster will not have room soon.
         let results = try await client.send(
-            items, timeout: nil, overloadTimeout: .milliseconds(100))
+            items, timeout: operations.timeout, overloadTimeout: .milliseconds(100))
         for (key, result) in results {
             switch result {
             case .success((.error(let text, let code), _)):
-                failure = GrepvineFailure(reply: text, code)
+                failure = GrepvineError(reply: text, code, isDefinite: true)
             case .success(let (reply, version)):
                 if replies.contains(reply) { versions[key] = version }
             case .failure(let error):

@@ -16,18 +16,31 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     let client: GrepvineClient
-    let key: GrepvineKey
-    let policy: ComputePolicy<Value>
+    let lookup: ComputeLookup
+    let rules: ComputeRules<Value>
     /// The time after which `compute` is cancelled.
     let timeLimit: Duration
-    let compute: @Sendable () async throws -> Value?
+    let compute: @Sendable @concurrent () async throws -> Value?
     private let holder = UInt64.random(in: 0 ... .max)
     /// Whether the lease record may name `holder`.
     private(set) var mayHoldLease = false
-    /// The placeholder of the "not found" result that the lease record held at the last attempt.
-    var notFoundPlaceholder: GrepvineVersion?
-    /// The generations of the tags from before `compute` started.
-    var generations: [GrepvineVersion] = []
+    /// The marker of the "not found" result that the lease record held at the last attempt.
+    private var notFoundMarker: GrepvineVersion?
+    /// The other holders that the lease has had while this client waited.
+    private var rivals: Set<[UInt8]> = []
+    /// The stamp of the tags from before `compute` started.
+    private var stamp: UInt64 = 0
+
+    var key: GrepvineKey { lookup.key }
+
+    init(
+        client: GrepvineClient, lookup: ComputeLookup, rules: ComputeRules<Value>,
+        timeLimit: Duration,
+        compute: @escaping @Sendable @concurrent () async throws -> Value?
+    ) {
+        (self.client, self.lookup, self.rules) = (client, lookup, rules)
+        (self.timeLimit, self.compute) = (timeLimit, compute)
+    }
 
     /// The bounds of the interval at which a client that waits for the lease polls.
     private static var pollIntervals: ClosedRange<Duration> {
@@ -41,7 +54,7 @@ struct Computation<Value: Sendable>: Sendable {
         let outcome: Outcome
         do {
             outcome = try await poll(detach)
-        } catch let failure as GrepvineFailure where client.computes(despite: failure) {
+        } catch let failure as GrepvineError where client.computes(despite: failure) {
             outcome = Outcome(CacheFailure(cause: failure))
         } catch {
             outcome = Outcome(error)
@@ -51,16 +64,16 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     /// Runs `compute` without a lease, and stores nothing.
-    func runUncached(after failure: GrepvineFailure) async -> Outcome {
+    func runUncached(after failure: GrepvineError, until deadline: Instant) async -> Outcome {
         client.instruments?.increment(.uncachedComputations)
         client.log("computed-without-cache", failure)
         // While the cluster accepts deletes, later callers may need a later result.
         let isDown =
             failure.isRetryable && failure.code != .overloaded && failure.code != .rateLimited
         let validAt = isDown ? .distantFuture : SystemClock.instant()
-        let (work, result) = start()
+        let (work, result) = start(isStored: false)
         defer { work.cancel() }
-        switch await result.wait(until: SystemClock.instant() + timeLimit)
+        switch await result.wait(until: deadline)
             ?? .failure(timeLimitFailure)
         {
         case .success(let value): return Outcome(value, validAt: validAt)
@@ -69,12 +82,13 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     /// Starts `compute`. The task is never awaited, because the closure may ignore cancellation.
-    func start() -> (work: Task<Void, Never>, result: OneShot<Result<Value?, any Error>>) {
-        client.instruments?.increment(.computations)
+    private func start(isStored: Bool) -> (
+        work: Task<Void, Never>, result: OneShot<Result<Value?, any Error>>
+    ) {
         let result = OneShot<Result<Value?, any Error>>()
         let work = Task { [client, compute] in
             do {
-                result.set(.success(try await client.within(nil) { try await compute() }))
+                result.set(.success(try await client.compute(isStored: isStored, compute)))
             } catch {
                 result.set(.failure(error))
             }
@@ -82,8 +96,9 @@ struct Computation<Value: Sendable>: Sendable {
         return (work, result)
     }
 
-    private var timeLimitFailure: GrepvineFailure {
-        GrepvineFailure(.timedOut, "computing \(key) took longer than \(timeLimit)")
+    private var timeLimitFailure: GrepvineError {
+        GrepvineError(
+            .timedOut, "computing \(key) did not end in time", isDefinite: false)
     }
 
     /// Replaces a stale value, unless another client is doing so. If the value stays stale, pauses
@@ -92,13 +107,12 @@ struct Computation<Value: Sendable>: Sendable {
         do {
             guard try await isStale(inspect(.inspect)) else { return }
             var leasedAt = try await acquire()
-            if notFoundPlaceholder != nil { leasedAt = try await acquire() }
+            if notFoundMarker != nil { leasedAt = try await acquire() }
             if let leasedAt {
                 let state = try await inspect(.inspect)
                 if isStale(state) {
-                    generations = try await client.generations(of: policy.tags)
-                    _ = try await run(from: state, leasedAt: leasedAt, detach: nil)
-                        .value(as: Value.self)
+                    stamp = try await rules.tags.currentStamp(client, creating: true)
+                    try await run(from: state, leasedAt: leasedAt, detach: nil).check()
                 }
                 return await release()
             }
@@ -106,7 +120,7 @@ struct Computation<Value: Sendable>: Sendable {
             if !Task.isCancelled { client.log("refresh-failed", error) }
         }
         await release()
-        try? await Task.sleep(for: min(Self.maxRefreshPause, policy.staleWindow / 4))
+        try? await Task.sleep(for: min(Self.maxRefreshPause, rules.staleWindow / 4))
     }
 
     /// Returns an interval of an eighth of the time since `start`, within the bounds.
@@ -117,7 +131,7 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     private func isStale(_ state: KeyState) -> Bool {
-        state.ttl.map { $0 <= policy.staleWindow } ?? false
+        state.ttl.map { $0 <= rules.staleWindow } ?? false
     }
 
     /// Repeats `attempt` until it has a result. The holder may have died together with a node, so
@@ -130,7 +144,7 @@ struct Computation<Value: Sendable>: Sendable {
             do {
                 if let outcome = try await attempt(detach) { return outcome }
                 failingSince = nil
-            } catch let failure as GrepvineFailure where failure.isTransient {
+            } catch let failure as GrepvineError where failure.isTransient {
                 let since = failingSince ?? SystemClock.instant()
                 if SystemClock.instant() - since >= client.configuration.timeout { throw failure }
                 failingSince = since
@@ -144,16 +158,18 @@ struct Computation<Value: Sendable>: Sendable {
         let state = try await inspect(.inspect)
         if state.hasValue, let outcome = try await read().outcome { return outcome }
         if try await isNotFound(state) { return notFound(state) }
-        guard let leasedAt = try await acquire() else {
+        let leasedAt = try await acquire()
+        // A holder that leaves no value may be followed by many like it, as under a busy tag.
+        guard leasedAt != nil || rivals.count > 1 else {
             return try await isNotFound(state) ? notFound(state) : nil
         }
         // The previous holder may have stored its value since the key was inspected.
-        let placeholder = try await inspect(.placeholder)
+        let placeholder = try await inspect(leasedAt == nil ? .sharedPlaceholder : .placeholder)
         if placeholder.hasValue {
             let (outcome, version) = try await read()
             guard outcome == nil, version == placeholder.version else { return outcome }
         }
-        generations = try await client.generations(of: policy.tags)
+        stamp = try await rules.tags.currentStamp(client, creating: true)
         return await run(from: placeholder, leasedAt: leasedAt, detach: detach)
     }
 
@@ -162,30 +178,42 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     private func isNotFound(_ state: KeyState) async throws -> Bool {
-        guard policy.notFoundTTL != nil, notFoundPlaceholder == state.version else { return false }
-        let entries = try await client.get(policy.tags.keys(toCheck: [key]), consistency: .quorum)
-        return policy.tags.isCurrent(state.version, of: key, in: entries)
+        guard rules.notFoundTTL != nil, let notFoundMarker else { return false }
+        let stamp = try await rules.tags.currentStamp(client)
+        return notFoundMarker == Self.marker(of: state.version, stamp)
+    }
+
+    /// Returns the marker of a "not found" result. A tombstone has no stamp, so the marker depends
+    /// on both. Nodes only compare it.
+    private static func marker(of placeholder: GrepvineVersion, _ stamp: UInt64) -> GrepvineVersion
+    {
+        GrepvineVersion(clock: placeholder.clock, origin: placeholder.origin ^ stamp)
     }
 
     /// Returns the key's version, and its value unless that is unreadable or invalidated.
     private func read() async throws -> (outcome: Outcome?, version: GrepvineVersion?) {
-        let (sentAt, keys) = (SystemClock.instant(), [key] + policy.tags.keys(toCheck: [key]))
-        let entries = try await client.get(keys, consistency: .quorum)
-        guard let entry = entries[key] else { return (nil, nil) }
-        guard !entry.contentType.isCollection else { throw GrepvineFailure.collection(at: key) }
-        guard policy.tags.isCurrent(entry.version, of: key, in: entries),
-            let value = policy.value(of: entry)
-        else { return (nil, entry.version) }
-        return (Outcome(value, validAt: sentAt), entry.version)
+        let (sentAt, operations) = (
+            SystemClock.instant(), KeyOperations(client, consistency: .quorum)
+        )
+        async let stamp = rules.tags.currentStamp(client)
+        guard let entry = try await operations.entry(of: key, atLeast: lookup.options.atLeast)
+        else {
+            return (nil, nil)
+        }
+        guard !entry.contentType.isCollection else { throw GrepvineError.collection(at: key) }
+        guard entry.isCurrent(for: try await stamp), let value = rules.value(of: entry) else {
+            return (nil, entry.version)
+        }
+        return (Outcome(value, entry.version, validAt: sentAt), entry.version)
     }
 }
 
-extension GrepvineFailure {
+extension GrepvineError {
     /// Whether a computation repeats the request. It waits for no full or unreachable cluster.
     var isTransient: Bool { isRetryable && code != .overloaded && code != .unreachable }
 }
 
-/// The work of the client that holds the lease.
+/// The work of a client that computes.
 extension Computation {
     /// The bounds of the interval at which the holder checks that the key is unchanged.
     private static var checkIntervals: ClosedRange<Duration> {
@@ -198,16 +226,21 @@ extension Computation {
     /// The loss of the lease does not end the computation. A successor writes its own placeholder
     /// or its own value, after which this holder can store nothing.
     ///
-    /// - Parameter detach: Nil for a refresh, which ends as soon as its result is outdated.
-    mutating func run(from state: KeyState, leasedAt: Instant, detach: FlightTable.Detach?) async
+    /// - Parameters:
+    ///   - leasedAt: Nil without the lease. Only the holder then replaces the placeholder, because
+    ///     each replacement keeps all other computations from storing.
+    ///   - detach: Nil for a refresh, which ends as soon as its result is outdated.
+    private mutating func run(from state: KeyState, leasedAt: Instant?, detach: FlightTable.Detach?)
+        async
         -> Outcome
     {
         guard !Task.isCancelled else { return Outcome(CancellationError()) }
-        let (work, result) = self.start()
-        let renewal = Task { [self] in try await keepRenewing(from: leasedAt) }
+        let (work, result) = self.start(isStored: true)
+        let renewal = leasedAt.map { start in Task { [self] in try await keepRenewing(from: start) }
+        }
         defer {
             work.cancel()
-            renewal.cancel()
+            renewal?.cancel()
         }
         let start = SystemClock.instant()
         var (state, placedAt, isOutdated) = (state, state.hasValue ? nil : state.sentAt, false)
@@ -228,7 +261,7 @@ extension Computation {
             guard !isOutdated, await !isUnchanged(&state, &placedAt) else { continue }
             isOutdated = true
             client.instruments?.increment(.unstoredComputations)
-            renewal.cancel()
+            renewal?.cancel()
             await release()
             guard let detach else { return notFound(state) }
             detach(state.sentAt)
@@ -236,8 +269,7 @@ extension Computation {
     }
 
     private func areTagsUnchanged() async throws -> Bool {
-        let entries = try await client.get(policy.tags.keys, consistency: .quorum)
-        return policy.tags.generations(in: entries) == generations
+        try await rules.tags.currentStamp(client) == stamp
     }
 
     /// Checks the tags and the key's version, and replaces a placeholder before it can be purged.
@@ -247,7 +279,7 @@ extension Computation {
         guard let areTagsUnchanged = try? await areTagsUnchanged() else { return true }
         guard areTagsUnchanged else { return false }
         let age = placedAt.map { SystemClock.instant() - $0 } ?? ComputeCommand.maxPlaceholderAge
-        if !state.hasValue, age >= ComputeCommand.maxPlaceholderAge {
+        if mayHoldLease, !state.hasValue, age >= ComputeCommand.maxPlaceholderAge {
             guard let step = try? await send(.fill(ifVersion: state.version, nil)) else {
                 return true
             }
@@ -270,25 +302,21 @@ extension Computation {
     private mutating func store(_ value: Value?, over state: KeyState) async -> Outcome {
         for attempt in 1...Self.maxStoreAttempts {
             do {
-                let (checkedAt, stored) = (SystemClock.instant(), try value.map(policy.stored))
+                let checkedAt = SystemClock.instant()
+                let stored = try value.map { try rules.stored($0, stamp: stamp) }
                 guard try await areTagsUnchanged() else { break }
+                // Only the holder can record "not found", and a new placeholder would prevent that.
+                guard value != nil || mayHoldLease else { break }
                 let step = try await send(.fill(ifVersion: state.version, stored))
                 guard step.reply == .ok else { break }
-                let notFoundTTL = value == nil ? policy.notFoundTTL : nil
-                if !policy.tags.isEmpty {
-                    try await client.set(
-                        policy.tags.stampKey(of: key),
-                        policy.tags.stamp(of: step.version, generations),
-                        expiration: notFoundTTL.map(GrepvineExpiration.after)
-                            ?? policy.stampExpiration,
-                        consistency: .quorum)
-                }
-                if let notFoundTTL {
-                    await release(leaving: .init(placeholder: step.version, ttl: notFoundTTL))
+                guard value == nil else { return Outcome(value, step.version, validAt: checkedAt) }
+                if let ttl = rules.notFoundTTL {
+                    let marker = Self.marker(of: step.version, stamp)
+                    await release(leaving: .init(placeholder: marker, ttl: ttl))
                 }
                 return Outcome(value, validAt: checkedAt)
             } catch {
-                guard (error as? GrepvineFailure)?.isTransient == true,
+                guard (error as? GrepvineError)?.isTransient == true,
                     attempt < Self.maxStoreAttempts
                 else {
                     client.log("computed-value-not-stored", error)
@@ -320,10 +348,11 @@ extension Computation {
     mutating func acquire() async throws -> Instant? {
         mayHoldLease = true
         let step = try await send(
-            .acquire(holder: holder, ttl: leaseTTL, replacing: notFoundPlaceholder))
-        (mayHoldLease, notFoundPlaceholder) = (step.reply == .ok, nil)
+            .acquire(holder: holder, ttl: leaseTTL, replacing: notFoundMarker))
+        (mayHoldLease, notFoundMarker) = (step.reply == .ok, nil)
         if case .bytes(let text) = step.reply {
-            notFoundPlaceholder = GrepvineVersion(String(decoding: text, as: UTF8.self))
+            notFoundMarker = GrepvineVersion(String(decoding: text, as: UTF8.self))
+            if notFoundMarker == nil { rivals.insert(text) }
         }
         return mayHoldLease ? step.sentAt : nil
     }
@@ -361,7 +390,7 @@ extension Computation {
         if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
         let outcome = try request.output(in: try reply.response())
         if case .error(let text, let code) = outcome.reply {
-            throw GrepvineFailure(reply: text, code)
+            throw GrepvineError(reply: text, code, isDefinite: true)
         }
         return (outcome.reply, outcome.version, sentAt)
     }

@@ -13,13 +13,12 @@ final class FlightTable: @unchecked Sendable {
     struct ID: Hashable {
         enum Kind: Hashable {
             case read
-            case computation(acceptsNotFound: Bool)
+            case computation(isOptional: Bool)
             /// A computation without the cluster, which cannot notice a delete.
-            case uncached(acceptsNotFound: Bool)
+            case uncached(isOptional: Bool)
         }
 
-        let key: GrepvineKey
-        let tags: TagSet
+        let lookup: ComputeLookup
         let kind: Kind
         /// The type of the flight's value.
         let type: ObjectIdentifier
@@ -35,13 +34,19 @@ final class FlightTable: @unchecked Sendable {
         /// The latest time at which the result was known to be current. A caller that arrived
         /// later may have deleted the key first, so it must not receive the result.
         let validAt: Instant
+        /// The version of the stored value; zero if the result was not stored.
+        private(set) var version = GrepvineVersion.zero
 
         /// - Parameter value: Nil for "not found".
-        init<Value: Sendable>(_ value: Value?, validAt: Instant) {
-            (result, self.validAt) = (.success(Box(value: value)), validAt)
+        init<Value: Sendable>(_ value: Value?, _ version: GrepvineVersion = .zero, validAt: Instant)
+        {
+            (result, self.version, self.validAt) = (.success(Box(value: value)), version, validAt)
         }
 
         init(_ error: any Error) { (result, validAt) = (.failure(error), .distantFuture) }
+
+        /// Throws the flight's error, if it has one.
+        func check() throws { _ = try result.get() }
 
         func value<Value: Sendable>(as type: Value.Type) throws -> Value? {
             guard let box = try result.get() as? Box<Value> else {
@@ -95,14 +100,13 @@ final class FlightTable: @unchecked Sendable {
         }
     }
 
-    /// Joins the open flight or starts one, and returns its result. The caller joins a second
-    /// flight at most, because that one begins after the caller's arrival.
-    func result<Value: Sendable>(
-        _ kind: ID.Kind, of key: GrepvineKey, _ tags: TagSet, as type: Value.Type,
-        until deadline: Instant,
-        _ work: @escaping Work
-    ) async throws -> Value? {
-        let id = ID(key: key, tags: tags, kind: kind, type: ObjectIdentifier(type))
+    /// Joins the open flight or starts one, and returns its outcome or throws its error. The caller
+    /// joins a second flight at most, because that one begins after the caller's arrival.
+    func outcome(
+        _ kind: ID.Kind, of lookup: ComputeLookup, as type: (some Sendable).Type,
+        until deadline: Instant, _ work: @escaping Work
+    ) async throws -> Outcome {
+        let id = ID(lookup: lookup, kind: kind, type: ObjectIdentifier(type))
         let arrival = SystemClock.instant()
         while true {
             try Task.checkCancellation()
@@ -111,9 +115,13 @@ final class FlightTable: @unchecked Sendable {
             guard let reply = await caller.reply.wait(until: deadline) else {
                 removeCallers(of: flight) { $0[number] = nil }
                 try Task.checkCancellation()
-                throw GrepvineFailure(.timedOut, "the value of \(key) was not ready in time")
+                // A computation goes on without its callers, and may still store its result.
+                throw GrepvineError(
+                    .timedOut, "the value of \(lookup.key) was not ready in time",
+                    isDefinite: kind == .read)
             }
-            if let reply { return try reply.value(as: type) }
+            try reply?.check()
+            if let reply { return reply }
         }
     }
 

@@ -2,56 +2,70 @@ import GrepvineDistCore
 
 /// The tags of a computed value (docs/design/client.md).
 ///
-/// A tag is a key whose version is its *generation*, and deleting it invalidates the tag. Beside
-/// the value lies a *stamp*: a hash of its version and of the generations from before its
-/// computation. Versions never repeat, so the loss of any of these keys can only cause a miss.
+/// A tag is a hidden key whose version is its *generation*, and deleting it invalidates the tag. The
+/// value's record has a *stamp*: a hash of the generations from before its computation. Versions
+/// never repeat, so the loss of a tag can only cause a miss.
 struct TagSet: Hashable, Sendable {
     let keys: [GrepvineKey]
-    private let prefix: String
 
-    /// Unused tags would otherwise stay for ever, and `volatile-s3fifo` could not evict them.
-    static let lifetime = Duration.seconds(30 * 86_400)
-
-    init(_ names: [String], prefix: String) {
-        self.prefix = prefix
-        keys = Set(names.map { GrepvineKey(prefix + "name:" + $0) }).sorted()
+    init(_ names: [String]) {
+        // Strings with different bytes can be equal, and those would be different tags.
+        keys = names.count < 2 ? names.map(TagKey.named) : Set(names.map(TagKey.named)).sorted()
     }
 
-    var isEmpty: Bool { keys.isEmpty }
+    /// The stamp while a tag is missing, as it is after an invalidation. No value may have it.
+    static let invalidated: UInt64 = 1
 
-    /// The keys that `isCurrent` needs for these values.
-    func keys(toCheck values: [GrepvineKey]) -> [GrepvineKey] {
-        isEmpty ? [] : keys + values.map(stampKey)
+    /// Returns the stamp for the generations of `keys`, which is 0 only without tags. A missing tag
+    /// has the generation zero.
+    static func stamp(of generations: [GrepvineVersion]) -> UInt64 {
+        guard !generations.contains(.zero) else { return invalidated }
+        return generations.reduce(0) { stamp, generation in
+            let key = SipHash.Key(low: generation.clock.rawValue, high: generation.origin)
+            return max(invalidated + 1, SipHash.hash(stamp.grepvineBytes, key).low)
+        }
     }
 
-    /// The name is a hash, because the key may be long, or be personal data that gets erased.
-    func stampKey(of key: GrepvineKey) -> GrepvineKey {
-        GrepvineKey(prefix + "stamp:" + Self.digest(key.bytes))
+    /// Returns the stamp that a current value has, given the entries of the tags.
+    func stamp(in entries: [GrepvineKey: StoredEntry]) -> UInt64 {
+        Self.stamp(of: keys.map { entries[$0]?.version ?? .zero })
     }
 
-    func stamp(of version: GrepvineVersion, _ generations: [GrepvineVersion]) -> String {
-        Self.digest(Array(([version] + generations).map(\.description).joined().utf8))
+    /// Returns the stamp that a current value has, according to a quorum.
+    ///
+    /// - Parameter creating: Whether to create missing tags, as a computation must before it starts.
+    func currentStamp(_ client: GrepvineClient, creating: Bool = false, timeout: Duration? = nil)
+        async throws -> UInt64
+    {
+        var operations = KeyOperations(client, consistency: .quorum)
+        operations.timeout = timeout
+        let entries = try await operations.entries(of: keys)
+        var generations = keys.map { entries[$0]?.version ?? .zero }
+        for (index, key) in keys.enumerated() where creating && entries[key] == nil {
+            generations[index] = try await operations.execute(
+                AtomicCommand(.createTag), on: key, isIdempotent: true
+            ).version
+        }
+        return Self.stamp(of: generations)
     }
+}
 
-    /// Whether no tag has been invalidated since the computation of this version of a key began.
-    func isCurrent(
-        _ version: GrepvineVersion, of key: GrepvineKey, in entries: [GrepvineKey: GrepvineEntry]
-    ) -> Bool {
-        isEmpty || entries[stampKey(of: key)]?.text == stamp(of: version, generations(in: entries))
-    }
-
-    /// A missing tag has the generation zero, with which no stamp is made.
-    func generations(in entries: [GrepvineKey: GrepvineEntry]) -> [GrepvineVersion] {
-        keys.map { entries[$0]?.version ?? .zero }
-    }
-
-    private static func digest(_ bytes: [UInt8]) -> String {
-        let hash = SipHash.hash(bytes, SipHash.Key(low: 0, high: 0))
-        return hash.high.hexadecimal + hash.low.hexadecimal
+extension StoredEntry {
+    /// Whether no tag has been invalidated since the computation of the value began. A call without
+    /// tags, whose stamp is 0, accepts any value.
+    func isCurrent(for stamp: UInt64) -> Bool {
+        stamp == 0 || stamp != TagSet.invalidated && self.stamp == stamp
     }
 }
 
 extension GrepvineClient {
+    /// Returns the level for the tags of these keys, if the call names none. Tags go through the near
+    /// cache only if their values do.
+    func tagLevel(for keys: [GrepvineKey]) -> GrepvineConsistency? {
+        guard let nearCache, !keys.allSatisfy(nearCache.covers) else { return nil }
+        return configuration.readConsistency ?? .quorum
+    }
+
     /// Makes `getOrCompute` compute all values with this tag again, including those whose
     /// computation is running. It takes one request, however many values have the tag.
     ///
@@ -59,29 +73,22 @@ extension GrepvineClient {
     /// find them. <doc:CachingPatterns> has the details.
     ///
     /// - Parameters:
-    ///   - tag: The name of the tag. A tag that no value has is not an error.
+    ///   - tag: The name of the tag, which needs the permissions of a key with that name. A tag that
+    ///     no value has is not an error.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
-    /// - Throws: The failures of `delete`. The call can be repeated.
+    /// - Throws: The errors of a delete. The call can always be repeated, and the client does so if
+    ///   a node fails.
     public func invalidate(tag: String, timeout: Duration? = nil) async throws {
-        let key = TagSet([tag], prefix: configuration.tagKeyPrefix).keys[0]
+        var operations = KeyOperations(self)
+        operations.timeout = timeout
         try await observe(.invalidate) {
-            _ = try await delete(key, consistency: .quorum, timeout: timeout)
-        }
-    }
-
-    /// Returns the generations of tags, and creates those that are missing.
-    func generations(of tags: TagSet) async throws -> [GrepvineVersion] {
-        var generations = tags.generations(in: try await get(tags.keys, consistency: .quorum))
-        for (index, key) in tags.keys.enumerated() {
-            while generations[index] == .zero {
-                let created = try await set(
-                    key, "", if: .absent, expiration: .after(TagSet.lifetime))
-                generations[index] =
-                    if let created { created } else {
-                        try await get(key, consistency: .quorum)?.version ?? .zero
-                    }
+            do {
+                try await operations.execute(
+                    AtomicCommand(.invalidateTag), on: TagKey.named(tag), isIdempotent: true)
+            } catch let error as GrepvineError where error.isRetryable || error.code == .cancelled {
+                // The call fails like a read, although one of its attempts may have been applied.
+                throw error.indefinite
             }
         }
-        return generations
     }
 }

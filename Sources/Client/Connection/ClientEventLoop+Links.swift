@@ -28,7 +28,8 @@ extension ClientEventLoop {
         if !isStarted {
             fail(
                 link,
-                GrepvineFailure(.unavailable, "\(address): cannot start a DNS resolver thread"))
+                GrepvineError.notApplied(
+                    .unavailable, "\(address): cannot start a DNS resolver thread"))
         }
     }
 
@@ -118,7 +119,7 @@ extension ClientEventLoop {
 
     /// Closes a failed connection or attempt and starts its backoff. Its calls are rerouted if that
     /// is safe.
-    func fail(_ link: NodeLink, _ failure: GrepvineFailure) {
+    func fail(_ link: NodeLink, _ failure: GrepvineError) {
         instruments?.failing(link, failure)
         let wasReady = link.state == .ready
         let sent = link.inFlight.sorted { $0.key < $1.key }
@@ -201,14 +202,17 @@ extension ClientEventLoop {
     }
 
     private func backoff(_ failures: Int) -> Duration {
-        Backoff(from: configuration.minBackoff, to: configuration.maxBackoff)
-            .delay(doublings: failures - 1).jittered(by: 0.5, using: &random)
+        Backoff(
+            from: configuration.reconnectDelay.lowerBound,
+            to: configuration.reconnectDelay.upperBound
+        )
+        .delay(doublings: failures - 1).jittered(by: 0.5, using: &random)
     }
 
     private static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"
 
-    static func unreachable(_ link: NodeLink, _ reason: String) -> GrepvineFailure {
-        GrepvineFailure(.unavailable, "\(link.address): \(reason)")
+    static func unreachable(_ link: NodeLink, _ reason: String) -> GrepvineError {
+        GrepvineError.notApplied(.unavailable, "\(link.address): \(reason)")
     }
 
     func connect(_ link: NodeLink, inProcess node: any InProcessNode) {
@@ -222,7 +226,7 @@ extension ClientEventLoop {
             inProcessConnection.store(id, ordering: .relaxed)
             sendHello(link, connection)
         } catch {
-            fail(link, Self.unreachable(link, (error as? GrepvineFailure)?.message ?? "\(error)"))
+            fail(link, Self.unreachable(link, (error as? GrepvineError)?.message ?? "\(error)"))
         }
     }
 
@@ -447,7 +451,7 @@ extension ClientEventLoop {
     /// Returns a failure if a member's host name has resolved to another member because of an
     /// outdated DNS record. The client's only connection is kept, because the topology may be
     /// outdated instead.
-    private func staleNameFailure(reaching node: NodeID, on link: NodeLink) -> GrepvineFailure? {
+    private func staleNameFailure(reaching node: NodeID, on link: NodeLink) -> GrepvineError? {
         guard let topology, let reached = topology.member(node), reached.address != link.address,
             topology.members.contains(where: { $0.address == link.address }),
             SocketAddress(link.address) == nil, links.values.contains(where: { $0.state == .ready })
@@ -458,17 +462,17 @@ extension ClientEventLoop {
     /// Checks a node's protocol version, cluster name and cluster ID. Returns nil if they are
     /// acceptable.
     private func handshakeFailure(for welcome: HandshakeWelcome, from link: NodeLink)
-        -> GrepvineFailure?
+        -> GrepvineError?
     {
         guard ProtocolVersion.supported.contains(welcome.protocolVersion) else {
             let supported = ProtocolVersion.supported
-            return GrepvineFailure(
+            return GrepvineError.notApplied(
                 .unsupportedProtocol,
                 "\(link.address) chose protocol version \(welcome.protocolVersion), this"
                     + " client supports \(supported.lowerBound) to \(supported.upperBound)")
         }
         if let expected = configuration.cluster, expected != welcome.cluster {
-            return GrepvineFailure(
+            return GrepvineError.notApplied(
                 .wrongCluster,
                 "\(link.address) belongs to cluster \"\(welcome.cluster)\", this client expects "
                     + "cluster \"\(expected)\"")
@@ -485,14 +489,14 @@ extension ClientEventLoop {
             memberLinks = []
             return nil
         }
-        return GrepvineFailure(
+        return GrepvineError.notApplied(
             .wrongCluster,
             "\(link.address) belongs to cluster \"\(welcome.cluster)\" (\(id)), this"
                 + " client is connected to cluster \"\(topology.cluster)\""
                 + " (\(topology.clusterID))")
     }
 
-    private static func rejection(_ link: NodeLink, _ failure: GrepvineFailure) -> GrepvineFailure {
+    private static func rejection(_ link: NodeLink, _ failure: GrepvineError) -> GrepvineError {
         var failure = failure
         failure.message = "\(link.address) rejected the handshake: \(failure.message)"
         return failure
@@ -517,7 +521,7 @@ extension ClientEventLoop {
         for link in active where link.health.isAvoided { rerouteCalls(from: link) }
         guard links.values.contains(where: isDown) else { return }
         for call in waitingCalls where call.failsFast && isClusterDown(for: call) {
-            finish(call, call.isRead ? .clusterDown : GrepvineFailure.clusterDown.indefinite)
+            finish(call, call.isRead ? .clusterDown : GrepvineError.clusterDown.indefinite)
         }
     }
 
@@ -544,7 +548,7 @@ extension ClientEventLoop {
             link.openGreps.isEmpty || silence >= configuration.grepTimeout,
             link.inFlight.values.allSatisfy({ $0.timeout < silence })
         {
-            fail(link, GrepvineFailure(.unavailable, "\(link.address) is not responding"))
+            fail(link, GrepvineError.notApplied(.unavailable, "\(link.address) is not responding"))
         }
     }
 
@@ -593,8 +597,8 @@ extension ClientEventLoop {
     }
 }
 
-extension GrepvineFailure {
-    static let clusterDown = GrepvineFailure(.unreachable, "too few nodes are responding")
+extension GrepvineError {
+    static let clusterDown = GrepvineError.notApplied(.unreachable, "too few nodes are responding")
 }
 
 /// A node in the client's own process, which the client reaches without a socket
@@ -605,12 +609,12 @@ package protocol InProcessNode: Sendable {
 
     /// Opens a connection, on which the usual handshake follows. `certificateName` is the common
     /// name of the client's certificate, if it has one.
-    func connect(certificateName: String?) throws(GrepvineFailure) -> (pipe: MemoryPipe, id: UInt64)
+    func connect(certificateName: String?) throws(GrepvineError) -> (pipe: MemoryPipe, id: UInt64)
 
     /// Reads a key on the calling thread, with the rights of the connection `id`. Returns the
     /// entry and the cluster time, or nil if the read must be sent as a request.
     func read(
         _ key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion?, on id: UInt64
     )
-        -> (entry: GrepvineEntry?, time: GrepvineTime)?
+        -> (entry: StoredEntry?, time: GrepvineTime)?
 }

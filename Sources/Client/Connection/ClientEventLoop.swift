@@ -127,16 +127,18 @@ final class ClientEventLoop: @unchecked Sendable {
 
     /// Runs the event loop until `stop` is called or polling fails, and returns that failure, if
     /// any. Every call is completed before this returns.
-    func run() -> GrepvineFailure? {
-        var loopFailure: GrepvineFailure?
+    func run() -> GrepvineError? {
+        var loopFailure: GrepvineError?
         do throws(SocketError) {
             while !isStopping { try runOnce() }
         } catch {
-            loopFailure = GrepvineFailure(.unavailable, "the client's event loop failed: \(error)")
+            loopFailure = GrepvineError.notApplied(
+                .unavailable, "the client's event loop failed: \(error)")
         }
         shutDown(
             loopFailure
-                ?? GrepvineFailure(.cancelled, "the client was shut down before the reply arrived"))
+                ?? GrepvineError.notApplied(
+                    .cancelled, "the client was shut down before the reply arrived"))
         return loopFailure
     }
 
@@ -244,7 +246,7 @@ final class ClientEventLoop: @unchecked Sendable {
         }
     }
 
-    private func shutDown(_ failure: GrepvineFailure) {
+    private func shutDown(_ failure: GrepvineError) {
         submissions.close()
         cancellations.close()
         resolutions.close()

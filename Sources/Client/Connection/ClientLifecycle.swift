@@ -8,7 +8,7 @@ final class ClientLifecycle: @unchecked Sendable {
     private enum State {
         case idle
         case running(ClientEventLoop)
-        case ended(GrepvineFailure?)
+        case ended(GrepvineError?)
     }
 
     /// The client's computations, which end with it.
@@ -16,7 +16,7 @@ final class ClientLifecycle: @unchecked Sendable {
     private let lock = Lock()
     @safe private var state = State.idle
     private var hasRun = false
-    private var waiters: [CheckedContinuation<GrepvineFailure?, Never>] = []
+    private var waiters: [CheckedContinuation<GrepvineError?, Never>] = []
 
     var isStarted: Bool { lock.withLock { if case .idle = state { false } else { true } } }
 
@@ -31,9 +31,9 @@ final class ClientLifecycle: @unchecked Sendable {
     func start(
         _ configuration: GrepvineClientConfiguration, _ instruments: ClientInstruments?,
         _ nearCache: SharedNearCache?
-    ) throws(GrepvineFailure) {
+    ) throws(GrepvineError) {
         if let reason = configuration.validationError {
-            throw GrepvineFailure(.badConfiguration, reason)
+            throw GrepvineError.notApplied(.badConfiguration, reason)
         }
         let tls = try configuration.tls.map(ClientTLS.init)
         let dispatcher: ClientEventLoop
@@ -43,12 +43,13 @@ final class ClientLifecycle: @unchecked Sendable {
             dispatcher.instruments = instruments
             reporter = try instruments?.makeReporter { nearCache?.statistics }
         } catch {
-            throw GrepvineFailure(.unavailable, "cannot start the client: \(error)")
+            throw GrepvineError.notApplied(.unavailable, "cannot start the client: \(error)")
         }
-        try lock.withLock { () throws(GrepvineFailure) in
+        try lock.withLock { () throws(GrepvineError) in
             switch state {
             case .idle: state = .running(dispatcher)
-            case .running: throw GrepvineFailure(.alreadyRunning, "the client is already running")
+            case .running:
+                throw GrepvineError.notApplied(.alreadyRunning, "the client is already running")
             case .ended: throw .clientShutDown
             }
         }
@@ -61,15 +62,15 @@ final class ClientLifecycle: @unchecked Sendable {
             }
         if !isStarted {
             reporter?.stop()
-            let failure = GrepvineFailure(
+            let failure = GrepvineError.notApplied(
                 .unavailable, "cannot start the client: thread creation failed")
             end(failure)
             throw failure
         }
     }
 
-    func dispatcher() throws(GrepvineFailure) -> ClientEventLoop {
-        try lock.withLock { () throws(GrepvineFailure) in
+    func dispatcher() throws(GrepvineError) -> ClientEventLoop {
+        try lock.withLock { () throws(GrepvineError) in
             switch state {
             case .idle: throw .neverStarted
             case .running(let dispatcher): return dispatcher
@@ -92,9 +93,9 @@ final class ClientLifecycle: @unchecked Sendable {
 
     /// Waits until the dispatcher has ended. Returns the failure that ended it, or nil after
     /// `stop`.
-    func wait() async -> GrepvineFailure? {
+    func wait() async -> GrepvineError? {
         await withCheckedContinuation { waiter in
-            let outcome = lock.withLock { () -> GrepvineFailure?? in
+            let outcome = lock.withLock { () -> GrepvineError?? in
                 if case .ended(let failure) = state { return .some(failure) }
                 waiters.append(waiter)
                 return nil
@@ -103,7 +104,7 @@ final class ClientLifecycle: @unchecked Sendable {
         }
     }
 
-    private func end(_ failure: GrepvineFailure?) {
+    private func end(_ failure: GrepvineError?) {
         flights.shutDown()
         let waiting = lock.withLock {
             state = .ended(failure)

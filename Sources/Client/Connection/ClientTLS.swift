@@ -10,11 +10,11 @@ struct ClientTLS {
     private var context: TLSContext
     private var loadedAt = SystemClock.instant()
 
-    init(_ configuration: GrepvineTLSConfiguration) throws(GrepvineFailure) {
+    init(_ configuration: GrepvineTLSConfiguration) throws(GrepvineError) {
         do {
             context = try TLSContext(configuration)
         } catch {
-            throw GrepvineFailure(.badConfiguration, "tls: \(error)")
+            throw GrepvineError.notApplied(.badConfiguration, "tls: \(error)")
         }
     }
 
@@ -33,7 +33,7 @@ struct ClientTLS {
 
 extension ClientEventLoop {
     /// Returns the failure for a connection that ended for `reason`, unless TLS has a better one.
-    func failure(of connection: Connection, _ link: NodeLink, _ reason: String) -> GrepvineFailure {
+    func failure(of connection: Connection, _ link: NodeLink, _ reason: String) -> GrepvineError {
         guard link.state == .handshaking else { return Self.unreachable(link, reason) }
         let tlsFailure = connection.tlsFailure
         // A node that is stopping also closes the connection, so this failure is retryable.
@@ -42,6 +42,7 @@ extension ClientEventLoop {
                 link, "connection closed during the TLS handshake; does the node use TLS?")
         }
         guard let tlsFailure else { return Self.unreachable(link, reason) }
-        return GrepvineFailure(.tlsFailed, "\(link.address): TLS handshake failed: \(tlsFailure)")
+        return GrepvineError.notApplied(
+            .tlsFailed, "\(link.address): TLS handshake failed: \(tlsFailure)")
     }
 }

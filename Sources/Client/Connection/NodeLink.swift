@@ -35,7 +35,7 @@ final class NodeLink {
     var retryAt = Instant.start
     /// The number of failures since the last successful handshake.
     var failures = 0
-    var lastFailure: GrepvineFailure?
+    var lastFailure: GrepvineError?
     /// The node ID received in the handshake; nil unless the link is ready.
     @safe var node: NodeID?
     /// The topology member that this link is expected to reach.

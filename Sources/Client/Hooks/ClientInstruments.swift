@@ -159,7 +159,7 @@ extension ClientInstruments {
 
     /// Records the failure of a connection or attempt, before the link is reset. A failure that
     /// repeats the previous one is logged at debug level.
-    func failing(_ link: NodeLink, _ failure: GrepvineFailure) {
+    func failing(_ link: NodeLink, _ failure: GrepvineError) {
         increment(.connectionFailures)
         // A node that rejects credentials may name them in its message.
         let isRejection = failure.code == .unauthenticated || failure.code == .unauthorized
@@ -185,7 +185,7 @@ extension ClientInstruments {
             ])
     }
 
-    func topologyRefreshFailed(_ code: GrepvineFailure.Code) {
+    func topologyRefreshFailed(_ code: GrepvineError.Code) {
         log(.debug, "topology-refresh-failed", ["error": code.rawValue])
     }
 

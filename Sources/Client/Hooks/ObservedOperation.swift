@@ -6,7 +6,7 @@ import GrepvineTransport
 final class ObservedOperation: Sendable {
     /// The value of `db.operation.name` and of the `operation` label.
     enum Name: String, Sendable {
-        case get, set, delete, expire, persist, ttl, increment, update
+        case get, set, delete, setExpiration, timeToLive, increment, update
         case getMany, setMany, deleteMany, getOrCompute
         case acquireLease, renewLease, releaseLease
         case execute, publish, subscribe, getOrComputeMany, invalidate, deleteMatching
@@ -50,9 +50,9 @@ final class ObservedOperation: Sendable {
     static let otherErrorType = "_OTHER"
 
     private static func errorType(of error: any Error) -> String {
-        if error is CancellationError { return GrepvineFailure.Code.cancelled.rawValue }
+        if error is CancellationError { return GrepvineError.Code.cancelled.rawValue }
         // The code can come from a node, so its length is not trusted.
-        guard let code = (error as? GrepvineFailure)?.code.rawValue, code.utf8.count <= 32 else {
+        guard let code = (error as? GrepvineError)?.code.rawValue, code.utf8.count <= 32 else {
             return otherErrorType
         }
         return code
@@ -74,7 +74,7 @@ extension GrepvineClient {
     /// `failure` returns the error of an operation that reports it in its result.
     func observe<Value>(
         _ name: ObservedOperation.Name, batchSize: Int? = nil, _ body: () async throws -> Value,
-        failure: (Value) -> GrepvineFailure? = { _ in nil }
+        failure: (Value) -> GrepvineError? = { _ in nil }
     ) async throws -> Value {
         guard let operation = startOperation(name, batchSize: batchSize) else {
             return try await body()

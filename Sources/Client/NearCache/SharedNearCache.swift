@@ -36,9 +36,10 @@ final class SharedNearCache: Sendable {
         return total
     }
 
-    /// Whether the key has one of the configured prefixes.
+    /// Whether the key has one of the configured prefixes, or holds a tag.
     func covers(_ key: GrepvineKey) -> Bool {
         prefixes.isEmpty || prefixes.contains { key.bytes.starts(with: $0) }
+            || TagKey.contains(key.bytes)
     }
 
     /// Returns the level of a write that names none. A cached key is written to a quorum, so that
@@ -49,34 +50,14 @@ final class SharedNearCache: Sendable {
     }
 
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
-    /// It allocates nothing for a `String` or a `GrepvineKey`.
-    func lookup<Name: GrepvineKeyConvertible>(_ key: Name, atLeast: GrepvineVersion?)
-        -> GrepvineEntry??
-    {
-        guard Name.self == String.self else {
-            // Safe: the buffer is used only during the call.
-            return unsafe key.grepvineKey.bytes.withUnsafeBufferPointer {
-                unsafe lookup(bytes: $0, atLeast: atLeast)
-            }
+    func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion?) -> StoredEntry?? {
+        key.bytes.withRawSpan { bytes in
+            let (hash, now) = (FastHash.hash(bytes, seed: seed), SystemClock.instant())
+            let shard = shards[Self.shardIndex(of: hash)]
+            shard.lock.lock()
+            defer { shard.lock.unlock() }
+            return shard.cache.lookup(bytes, hash: hash, atLeast: atLeast, at: now)
         }
-        // Safe: the types are identical. A cast with `as` would cost as much as the lookup.
-        var text = unsafe unsafeBitCast(key, to: String.self)
-        return text.withUTF8 { unsafe lookup(bytes: $0, atLeast: atLeast) }
-    }
-
-    private func lookup(bytes: UnsafeBufferPointer<UInt8>, atLeast: GrepvineVersion?)
-        -> GrepvineEntry??
-    {
-        guard prefixes.isEmpty || prefixes.contains(where: { unsafe bytes.starts(with: $0) })
-        else { return nil }
-        let buffer = UnsafeRawBufferPointer(bytes)
-        let key = unsafe buffer.bytes
-        let hash = FastHash.hash(key, seed: seed)
-        let now = SystemClock.instant()
-        let shard = shards[Self.shardIndex(of: hash)]
-        shard.lock.lock()
-        defer { shard.lock.unlock() }
-        return shard.cache.lookup(key, hash: hash, atLeast: atLeast, at: now)
     }
 
     /// Runs `body` with the shard of a key locked.

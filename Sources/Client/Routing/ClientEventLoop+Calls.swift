@@ -49,14 +49,16 @@ extension ClientEventLoop {
 
     private func route(_ call: PendingCall, onConnection token: UInt64) {
         if let link = linksByToken[token], link.state == .ready { return enqueue(call, on: link) }
-        finish(call, GrepvineFailure(.disconnected, "the connection of the stream was closed"))
+        finish(
+            call, GrepvineError.notApplied(.disconnected, "the connection of the stream was closed")
+        )
     }
 
     private func enqueue(_ call: PendingCall, on link: NodeLink) {
         guard call.isInternal || link.load < configuration.maxInFlight else {
             return finish(
                 call,
-                GrepvineFailure(
+                GrepvineError.notApplied(
                     .overloaded,
                     "\(link.load) calls are in flight to \(link.address), the limit is"
                         + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
@@ -89,7 +91,7 @@ extension ClientEventLoop {
         guard size <= configuration.maxFrame else {
             return finish(
                 call,
-                GrepvineFailure(
+                GrepvineError.notApplied(
                     .tooLarge,
                     "the request is \(size) bytes, the limit is \(configuration.maxFrame) "
                         + "(maxFrame); nothing was sent"))
@@ -97,7 +99,7 @@ extension ClientEventLoop {
         guard connection.output.count + size <= connection.outputLimit else {
             return finish(
                 call,
-                GrepvineFailure(
+                GrepvineError.notApplied(
                     .overloaded,
                     "the output buffer for \(link.address) is full"
                         + " (\(connection.output.count) bytes); nothing was sent"))
@@ -157,7 +159,7 @@ extension ClientEventLoop {
             let cause = "the key was overwritten before enough owners had confirmed this write"
             finish(
                 call,
-                GrepvineFailure(
+                GrepvineError(
                     .unavailable, cause: cause, outcome: .unknown, version: failure.version))
         default: finish(call, failure)
         }
@@ -167,11 +169,11 @@ extension ClientEventLoop {
     /// none of its bytes were transmitted (rule W4).
     func handleDisconnect(
         _ call: PendingCall, start: UInt64, on link: NodeLink, _ connection: Connection,
-        _ cause: GrepvineFailure
+        _ cause: GrepvineError
     ) {
         call.stage = .unrouted
         let wasTransmitted = connection.bytesSent > start
-        let failure = GrepvineFailure(
+        let failure = GrepvineError.notApplied(
             .disconnected,
             "the connection to \(link.address) closed before the reply arrived: \(cause.cause)")
         call.lastFailure = failure
@@ -181,26 +183,26 @@ extension ClientEventLoop {
     }
 
     func expire(_ call: PendingCall) {
-        let failure: GrepvineFailure
+        let failure: GrepvineError
         switch call.stage {
         case .sent(let link, _, _):
-            failure = GrepvineFailure(
+            failure = GrepvineError(
                 .timedOut, "\(link.address) did not reply within \(call.timeout.clamped)",
                 isDefinite: call.isRead)
         case .queued(let link):
             let reason = link.lastFailure.map { ": \($0.cause)" } ?? ""
-            failure = GrepvineFailure(
+            failure = GrepvineError.notApplied(
                 .timedOut,
                 "timed out after \(call.timeout.clamped), \(link.address) is not connected\(reason)"
             )
         case .fannedOut(let fanOut):
-            failure = GrepvineFailure(
+            failure = GrepvineError(
                 .timedOut, "too few owners replied within \(call.timeout.clamped)",
                 isDefinite: call.isRead, version: fanOut.write?.version)
         default:
             let reason = call.lastFailure.map { ": \($0.cause)" } ?? ""
             let missing = topology == nil ? ", no topology yet" : ""
-            failure = GrepvineFailure(
+            failure = GrepvineError.notApplied(
                 .timedOut, "timed out after \(call.timeout.clamped)\(missing)\(reason)")
         }
         finish(call, call.isRead || failure.isDefinite ? failure : failure.indefinite)
@@ -208,7 +210,7 @@ extension ClientEventLoop {
 
     /// Fails a call whose task was cancelled. A write that was already sent may have been applied.
     func handleCancellation(_ call: PendingCall) {
-        var failure = GrepvineFailure.taskCancelled
+        var failure = GrepvineError.taskCancelled
         switch call.stage {
         case .sent where !call.isRead, .fannedOut where !call.isRead: failure = failure.indefinite
         default: break
@@ -216,7 +218,7 @@ extension ClientEventLoop {
         finish(call, failure)
     }
 
-    func finish(_ call: PendingCall, _ failure: GrepvineFailure) {
+    func finish(_ call: PendingCall, _ failure: GrepvineError) {
         var failure = failure
         // Routing is the client's task, so the caller only learns that no node served the key.
         if failure.code == .notOwner, case .owner = call.target { failure.code = .unavailable }
@@ -253,7 +255,7 @@ extension ClientEventLoop {
     }
 
     /// Returns the failure to report for a call that has no nodes or attempts left.
-    private func finalFailure(_ call: PendingCall) -> GrepvineFailure {
+    private func finalFailure(_ call: PendingCall) -> GrepvineError {
         // A revocation first shows as a closed connection, and then as a rejected handshake.
         if let rejection = call.connectionFailures.first(where: { $0.code == .unauthenticated }),
             call.lastFailure == nil || call.lastFailure?.code == .disconnected
@@ -265,7 +267,7 @@ extension ClientEventLoop {
             return decisive
         }
         let detail = call.connectionFailures.map(\.cause).joined(separator: "; ")
-        return GrepvineFailure(
+        return GrepvineError.notApplied(
             .unreachable, "no node could be reached: \(detail); nothing was sent")
     }
 }
@@ -464,7 +466,7 @@ extension ClientEventLoop {
         guard topologyWaiters.count < configuration.maxInFlight else {
             return finish(
                 call,
-                GrepvineFailure(
+                GrepvineError.notApplied(
                     .overloaded,
                     "\(topologyWaiters.count) calls are waiting for the topology, the limit is"
                         + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
@@ -505,7 +507,7 @@ extension ClientEventLoop {
         backlog.append(call)
     }
 
-    private func handleRefreshResult(_ result: Result<Response, GrepvineFailure>) {
+    private func handleRefreshResult(_ result: Result<Response, GrepvineError>) {
         refreshCall = nil
         refreshNotBefore = topology == nil ? now : now + Self.refreshInterval
         let waiting = topologyWaiters
@@ -524,7 +526,7 @@ extension ClientEventLoop {
 
     /// Resumes the waiting calls with the old topology, or fails them if there is none.
     private func handleRefreshFailure(
-        _ waiting: [PendingCall], _ cause: String, _ code: GrepvineFailure.Code
+        _ waiting: [PendingCall], _ cause: String, _ code: GrepvineError.Code
     ) {
         instruments?.topologyRefreshFailed(code)
         guard topology == nil else {
@@ -532,8 +534,10 @@ extension ClientEventLoop {
             return
         }
         let code =
-            code == .timedOut || code == .disconnected ? GrepvineFailure.Code.unreachable : code
-        for call in waiting { finish(call, GrepvineFailure(code, "no topology: \(cause)")) }
+            code == .timedOut || code == .disconnected ? GrepvineError.Code.unreachable : code
+        for call in waiting {
+            finish(call, GrepvineError.notApplied(code, "no topology: \(cause)"))
+        }
     }
 
     /// Installs a topology if it is newer, has other addresses or belongs to another cluster.

@@ -10,7 +10,7 @@ struct LazyReadCoordinator {
     enum Step: Equatable {
         case wait
         case send([ReadCoordinator.ReplicaRequest])
-        case finish(GrepvineEntry?)
+        case finish(StoredEntry?)
         /// A node must coordinate the read.
         case fallBack
     }
@@ -44,7 +44,7 @@ struct LazyReadCoordinator {
         if index == 0 { record = reply.record }
         guard agreeing.nonzeroBitCount == initialRequests else { return .wait }
         return .finish(
-            record.map { GrepvineEntry($0, mayBeStale: level == .one && owners.count > 1) })
+            record.map { StoredEntry($0, mayBeStale: level == .one && owners.count > 1) })
     }
 
     /// Records that the owner at `index` cannot reply.
@@ -106,10 +106,10 @@ struct LazyReadCoordinator {
     }
 }
 
-extension GrepvineEntry {
+extension StoredEntry {
     fileprivate init(_ record: Record, mayBeStale: Bool) {
         self.init(
             value: record.value, contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale)
+            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
     }
 }

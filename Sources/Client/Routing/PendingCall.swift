@@ -23,7 +23,7 @@ import Synchronization
 
     /// The result of a call, with the connection and cluster time at which it arrived.
     struct Reply: Sendable {
-        var result: Result<Response, GrepvineFailure>
+        var result: Result<Response, GrepvineError>
         /// The token of the connection that delivered the reply, or 0 if there is none.
         var connection: UInt64 = 0
         /// The cluster time at completion; nil if no node has replied yet.
@@ -70,9 +70,9 @@ import Synchronization
     /// Whether the call fails at once during an outage, because its caller has a fallback. It
     /// is set before submission.
     @safe var failsFast = false
-    /// Whether the call is a command that changes nothing. A client has no command table,
-    /// so the caller sets this before submission.
-    @safe var isReadOnlyCommand = false
+    /// Whether the call is a command that may be repeated like a read. A client has no command
+    /// table, so the caller sets this before submission.
+    @safe var isIdempotent = false
 
     // Accessed only by the dispatcher thread.
     @safe var stage = Stage.unrouted
@@ -89,8 +89,8 @@ import Synchronization
 
     private final class FailedAttempts {
         var tried: [GrepvineAddress] = []
-        var connectionFailures: [GrepvineFailure] = []
-        var lastFailure: GrepvineFailure?
+        var connectionFailures: [GrepvineError] = []
+        var lastFailure: GrepvineError?
     }
 
     /// The stage that a call has reached in the dispatcher.
@@ -167,13 +167,13 @@ extension PendingCall {
     }
 
     /// The connection failures of the tried nodes that could not be reached.
-    var connectionFailures: [GrepvineFailure] {
+    var connectionFailures: [GrepvineError] {
         get { attempts?.connectionFailures ?? [] }
         set { failedAttempts().connectionFailures = newValue }
     }
 
     /// The most recent failure, which is reported if no attempts remain.
-    var lastFailure: GrepvineFailure? {
+    var lastFailure: GrepvineError? {
         get { attempts?.lastFailure }
         set { failedAttempts().lastFailure = newValue }
     }
@@ -184,7 +184,7 @@ extension PendingCall {
         return existing
     }
 
-    var isRead: Bool { isReadOnlyCommand || request.isRead }
+    var isRead: Bool { isIdempotent || request.isRead }
 
     /// Whether the call may be applied twice. Leases and placeholders make compute steps safe.
     var isRepeatable: Bool {

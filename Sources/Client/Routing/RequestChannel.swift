@@ -19,7 +19,7 @@ package struct RequestChannel: Sendable {
             return response
         } catch {
             close()
-            return .failure(GrepvineFailure(callError: error))
+            return .failure(GrepvineError(callError: error))
         }
     }
 

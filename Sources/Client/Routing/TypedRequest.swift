@@ -15,7 +15,7 @@ struct TypedRequest<Output: Sendable>: Sendable {
     ///
     /// - Throws: `badResponse` if the response is of another kind. A write may then have been
     ///   applied.
-    func output(in response: Response) throws(GrepvineFailure) -> Output {
+    func output(in response: Response) throws(GrepvineError) -> Output {
         guard let value = extract(response) else { throw .unexpectedResponse(to: request) }
         return value
     }
@@ -39,18 +39,18 @@ struct TypedCall<Output: Sendable>: Sendable {
     @inline(never)
     func takeOutput() throws -> Output {
         guard let value = extract(try call.takeReply().response()) else {
-            throw GrepvineFailure.unexpectedResponse(to: call.request)
+            throw GrepvineError.unexpectedResponse(to: call.request)
         }
         return value
     }
 }
 
-extension GrepvineFailure {
-    fileprivate static func unexpectedResponse(to request: Request) -> GrepvineFailure {
+extension GrepvineError {
+    fileprivate static func unexpectedResponse(to request: Request) -> GrepvineError {
         request.isRead ? unexpectedResponse : unexpectedResponse.indefinite
     }
 
-    static let unexpectedResponse = GrepvineFailure(
+    static let unexpectedResponse = GrepvineError.notApplied(
         .badResponse, "the node's response does not match the request")
 }
 
@@ -62,7 +62,7 @@ extension TypedRequest<PrefixStatistics> {
     }
 }
 
-extension TypedRequest<GrepvineEntry?> {
+extension TypedRequest<StoredEntry?> {
     @inline(__always)
     static func entry(
         of key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion? = nil

@@ -1,14 +1,21 @@
 public import GrepvineDistCore
 
 extension GrepQuery {
-    /// Creates a query that searches only the keys with a prefix.
+    /// Creates a query with default options.
     ///
     /// - Parameters:
     ///   - pattern: The regular expression.
-    ///   - keyPrefix: The first bytes of the keys, as a string or a `GrepvineKey`.
-    public init(_ pattern: String, keyPrefix: some GrepvineKeyConvertible) {
+    ///   - keyPrefix: The first bytes of the keys to search. The default selects all.
+    public init(_ pattern: String, keyPrefix: some GrepvineBytesConvertible = "") {
         self.init(pattern)
-        self.keyPrefix = keyPrefix.grepvineKey.bytes
+        self.keyPrefix = keyPrefix.grepvineBytes
+    }
+
+    /// Whether the search of a value stops at its first NUL byte, as ripgrep's search of a file in
+    /// a directory does. By default such a value is searched like text.
+    public var skipsBinary: Bool {
+        get { binary == .skip }
+        set { binary = newValue ? .skip : .text }
     }
 }
 
@@ -22,16 +29,20 @@ extension GrepHit.Line {
     }
 }
 
-extension GrepvineKey {
-    /// The key decoded as UTF-8, or nil if it is not valid UTF-8.
-    public var text: String? { String(validating: bytes, as: UTF8.self) }
+extension GrepHit {
+    /// The encodings that were removed to find this hit, such as `base64` and `zlib`, or the reasons
+    /// why its value could not be read. With any, the lines are those of the decoded value.
+    public var encodingNames: [String] { encodings.names }
 }
 
 extension GrepSummary {
-    /// Throws the failure that corresponds to the first reason for incomplete results, if any.
-    func checkComplete() throws(GrepvineFailure) {
+    /// Throws unless the results are complete.
+    ///
+    /// - Throws: The error for the first reason: `unavailable`, `timedOut`, `tooLarge`,
+    ///   `overloaded`, `stale`, or `badValue` if only unreadable values are missing.
+    public func throwIfIncomplete() throws(GrepvineError) {
         guard !isComplete else { return }
-        let code: GrepvineFailure.Code =
+        let code: GrepvineError.Code =
             switch IncompleteReason.allCases.first(where: reasons.contains) {
             case .unreachable?, nil: .unavailable
             case .deadline?: .timedOut
@@ -40,7 +51,7 @@ extension GrepSummary {
             case .stale?: .stale
             case .unreadable?: .badValue
             }
-        throw GrepvineFailure(code, "the results are incomplete: \(gapDescription)")
+        throw GrepvineError.notApplied(code, "the results are incomplete: \(gapDescription)")
     }
 
     var gapDescription: String {

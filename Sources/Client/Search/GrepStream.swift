@@ -1,7 +1,7 @@
 public import GrepvineDistCore
 
 /// An element of a `GrepStream`: a matching document, or the final summary.
-public enum GrepEvent: Hashable, Sendable {
+@nonexhaustive public enum GrepEvent: Hashable, Sendable {
     /// A document that matches the query.
     case hit(GrepHit)
     /// The last element of the stream. It reports what was searched and whether the results are
@@ -10,33 +10,9 @@ public enum GrepEvent: Hashable, Sendable {
 }
 
 extension GrepvineClient {
-    /// Searches the documents of the whole cluster and streams the hits in the query's order.
-    ///
-    /// Nothing is sent until iteration starts. Leaving the loop early stops the search on every
-    /// node. Check the summary's `isComplete`: partitions and values that could not be searched are
-    /// reported there.
-    ///
-    ///     for try await event in client.grep(GrepQuery("error|warning")) {
-    ///         switch event {
-    ///         case .hit(let document): print(document.key, document.matchingLines)
-    ///         case .summary(let summary): print(summary.isComplete)
-    ///         }
-    ///     }
-    ///
-    /// - Parameters:
-    ///   - query: The pattern and search options.
-    ///   - cursor: The cursor from the summary of the previous page. The query must be the same
-    ///     except for its limit.
-    ///   - timeout: The time limit from the first batch to the last. With nil, the search goes on
-    ///     while it makes progress; see the configuration's `grepTimeout`. The summary reports any
-    ///     partitions that were not searched in time.
-    /// - Returns: A stream of hits followed by one summary. Iterating it throws a
-    ///   `GrepvineFailure`, such as `badPattern`, `badCursor`, `unreachable` or `disconnected`.
-    public func grep(
-        _ query: GrepQuery, after cursor: String? = nil, timeout: Duration? = nil
-    ) -> GrepStream {
+    /// Searches the cluster with a query that has its complete key prefix and its level.
+    package func grep(_ query: GrepQuery, timeout: Duration? = nil) -> GrepStream {
         var query = query
-        query.cursor = cursor ?? query.cursor
         query.renewsTimeout = timeout == nil
         return GrepStream(client: self, query: query, timeout: timeout ?? configuration.grepTimeout)
     }
@@ -47,21 +23,17 @@ extension GrepvineClient {
 /// The stream prefetches one batch, so a slow consumer slows the search down and memory use stays
 /// bounded.
 public struct GrepStream: AsyncSequence, Sendable {
-    /// A hit or the final summary.
-    public typealias Element = GrepEvent
-
     let client: GrepvineClient
     var query: GrepQuery
     let timeout: Duration
     /// The session that supplies minimum versions for the query and records the hits, if any.
     var session: GrepvineSession?
 
-    /// Creates an iterator. Each iterator runs the query again.
-    public func makeAsyncIterator() -> Iterator {
-        Iterator(
-            GrepExecution(
-                client: client, query: session?.addingVersions(query) ?? query, timeout: timeout,
-                session: session))
+    /// Creates an iterator. Each one runs the query again, and discarding it stops the search.
+    public func makeAsyncIterator() -> some AsyncIteratorProtocol<GrepEvent, any Error> {
+        GrepExecution(
+            client: client, query: session?.addingVersions(query) ?? query, timeout: timeout,
+            session: session)
     }
 
     /// The hits without the summary. If the results are incomplete, iteration throws `unavailable`,
@@ -72,7 +44,7 @@ public struct GrepStream: AsyncSequence, Sendable {
             switch event {
             case .hit(let hit): return hit
             case .summary(let summary):
-                try summary.checkComplete()
+                try summary.throwIfIncomplete()
                 return nil
             }
         }
@@ -84,42 +56,17 @@ public struct GrepStream: AsyncSequence, Sendable {
         var stream = self
         stream.query.grouping = grouping
         var events = stream.makeAsyncIterator()
-        guard case .summary(let summary)? = try await events.next() else {
-            throw GrepvineFailure.unexpectedResponse
+        guard case .summary(let summary)? = try await events.next(isolation: #isolation) else {
+            throw GrepvineError.unexpectedResponse
         }
-        try summary.checkComplete()
+        try summary.throwIfIncomplete()
         return summary.counts
-    }
-
-    /// Returns the number of matching lines, or of what else the query's `output` names. It throws
-    /// if the count is incomplete.
-    public func total() async throws -> Int {
-        try await counts(by: .total).reduce(0) { $0 + $1.count }
-    }
-
-    /// An iterator over one execution of the query. Discarding it stops the search.
-    public struct Iterator: AsyncIteratorProtocol {
-        private let execution: GrepExecution
-
-        fileprivate init(_ execution: GrepExecution) { self.execution = execution }
-
-        /// Returns the next event, or nil after the summary. A thrown failure ends the stream.
-        public mutating func next() async throws -> GrepEvent? {
-            try await execution.next()
-        }
-
-        /// Returns the next event, or nil after the summary, for a caller isolated to `actor`.
-        public mutating func next(
-            isolation actor: isolated (any Actor)?
-        ) async throws -> GrepEvent? {
-            try await execution.next()
-        }
     }
 }
 
 /// One execution of a grep query, which fetches batches on demand. Deinitialising it cancels the
 /// search.
-private final class GrepExecution {
+private final class GrepExecution: AsyncIteratorProtocol {
     private enum State {
         case unopened
         /// A request for the next batch is in flight.
@@ -152,7 +99,7 @@ private final class GrepExecution {
         operation?.end(nil)
     }
 
-    func next() async throws -> GrepEvent? {
+    func next(isolation actor: isolated (any Actor)?) async throws -> GrepEvent? {
         while true {
             if Task.isCancelled, next < hits.count || summary != nil {
                 (next, summary) = (hits.count, nil)
@@ -192,7 +139,7 @@ private final class GrepExecution {
         case .fetching(let inFlight): call = inFlight
         case .unopened, .ended:
             try query.checkLimits()
-            for seen in query.atLeast { try client.validate(seen.key) }
+            for seen in query.atLeast { try seen.key.validate() }
             call = try await client.submitOnceStarted(
                 .grep(query), to: .anyNode(first: nil), timeout)
             state = .fetching(call)
@@ -202,7 +149,7 @@ private final class GrepExecution {
 
     private func handleBatch(_ reply: PendingCall.Reply) throws {
         guard case .hits(let batch) = try reply.response() else {
-            throw GrepvineFailure.unexpectedResponse
+            throw GrepvineError.unexpectedResponse
         }
         (hits, next, summary) = (batch.hits, 0, batch.summary)
         guard batch.summary == nil else {

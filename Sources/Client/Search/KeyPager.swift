@@ -19,12 +19,12 @@ package struct KeyPager: Sendable {
 
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
     /// meanwhile.
-    package mutating func next(_ client: GrepvineClient, timeout: Duration? = nil) async throws
+    package mutating func next(_ operations: KeyOperations) async throws
         -> [GrepvineKey]
     {
         var keys: [GrepvineKey] = []
         isFinished = true
-        for try await event in client.grep(query, timeout: timeout) {
+        for try await event in operations.grep(query) {
             switch event {
             case .hit(let hit): keys.append(hit.key)
             case .summary(let summary):

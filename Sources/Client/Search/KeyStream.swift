@@ -1,68 +1,79 @@
-public import GrepvineDistCore
+import GrepvineDistCore
 
-extension GrepvineClient {
-    /// Lists the keys that begin with a prefix, in the order of their bytes.
-    ///
-    /// The keys are fetched in pages as iteration needs them, so the listing is not a snapshot. It
-    /// has each key at most once, and only keys that the client's user may read.
-    ///
-    ///     for try await key in client.keys(withPrefix: "users:") { print(key) }
-    ///
-    /// - Parameters:
-    ///   - prefix: The first bytes of the keys. The default lists all keys.
-    ///   - consistency: The replicas to read. With `quorum`, the listing reflects all writes that
-    ///     were acknowledged at that level before it began. `one` is faster.
-    ///   - timeout: The time limit for each page, or nil to continue while there is progress.
-    /// - Returns: The keys. If a partition cannot be listed, iteration throws a failure such as
-    ///   `unavailable` or `timedOut` instead of omitting its keys.
-    public func keys(
-        withPrefix prefix: some GrepvineKeyConvertible = "",
-        consistency: GrepQuery.Consistency = .quorum, timeout: Duration? = nil
-    ) -> some AsyncSequence<GrepvineKey, any Error> & Sendable {
-        KeyStream(self, .listingKeys(withPrefix: prefix.grepvineKey.bytes), consistency, timeout) {
-            $0
-        }
-    }
-}
-
-/// A sequence with one element for each key of a query whose output is keys.
-struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
-    private let client: GrepvineClient
-    private let timeout: Duration?
-    private let element: @Sendable (GrepvineKey) throws(GrepvineFailure) -> Element
+/// The IDs of the keys that a query finds. The query's output must be keys.
+struct KeyStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    private let keyspace: GrepvineKeyspace<Value>
     /// The remaining pages; nil after the last one or an error.
     private var pager: KeyPager?
     private var page: ArraySlice<GrepvineKey> = []
 
-    init(
-        _ client: GrepvineClient, _ query: GrepQuery, _ consistency: GrepQuery.Consistency,
-        _ timeout: Duration?,
-        element: @escaping @Sendable (GrepvineKey) throws(GrepvineFailure) -> Element
-    ) {
+    init(_ keyspace: GrepvineKeyspace<Value>, _ query: GrepQuery) {
         var query = query
-        query.consistency = consistency
         query.maxReplyBytes = 16 << 20
-        (self.client, self.timeout, self.element) = (client, timeout, element)
-        pager = KeyPager(query)
+        (self.keyspace, pager) = (keyspace, KeyPager(query))
     }
 
     func makeAsyncIterator() -> Self { self }
 
-    mutating func next(isolation actor: isolated (any Actor)?) async throws -> Element? {
+    mutating func next(isolation actor: isolated (any Actor)?) async throws -> GrepvineKey? {
         do {
             while page.isEmpty {
                 guard var pager, !pager.isFinished else { return nil }
-                page = try await client.observe(.keys) { [client, timeout] in
-                    let keys = try await pager.next(client, timeout: timeout)
-                    try pager.gaps.checkComplete()
+                page = try await keyspace.client.observe(.keys) { [keyspace] in
+                    let keys = try await pager.next(keyspace.operations)
+                    try pager.gaps.throwIfIncomplete()
                     return keys[...]
                 }
                 self.pager = pager
             }
             try Task.checkCancellation()
-            return try element(page.removeFirst())
+            return keyspace.droppingPrefix(of: page.removeFirst())
         } catch {
             (pager, page) = (nil, [])
+            throw error
+        }
+    }
+}
+
+/// The IDs and values that match a query.
+struct ValueStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    private let keyspace: GrepvineKeyspace<Value>
+    private var ids: KeyStream<Value>
+    private var remaining: Int
+    private var page: ArraySlice<(GrepvineKey, StoredEntry)> = []
+
+    private static var pageSize: Int { 128 }
+
+    init(_ keyspace: GrepvineKeyspace<Value>, _ query: GrepQuery) {
+        var search = query
+        if search.output != .keysWithoutMatch { search.output = .keys }
+        (self.keyspace, ids) = (keyspace, KeyStream(keyspace, search))
+        // A negative limit is left to the search, which refuses it.
+        remaining = query.limit.flatMap { $0 < 0 ? nil : $0 } ?? .max
+    }
+
+    func makeAsyncIterator() -> Self { self }
+
+    mutating func next(isolation actor: isolated (any Actor)?) async throws
+        -> (id: GrepvineKey, value: Value)?
+    {
+        do {
+            while page.isEmpty {
+                var keys: [GrepvineKey] = []
+                while keys.count < Swift.min(Self.pageSize, remaining),
+                    let id = try await ids.next(isolation: actor)
+                {
+                    keys.append(keyspace.key(for: id))
+                }
+                guard !keys.isEmpty else { return nil }
+                let entries = try await keyspace.operations.entries(of: keys)
+                page = keys.compactMap { key in entries[key].map { (key, $0) } }[...]
+                remaining -= page.count
+            }
+            let (key, entry) = page.removeFirst()
+            return (keyspace.droppingPrefix(of: key), try keyspace.codec.value(of: entry, at: key))
+        } catch {
+            (remaining, page) = (0, [])
             throw error
         }
     }

@@ -20,7 +20,7 @@ extension StoredValue {
         self.init(hash.text(keyExpiry: nil), type, expiry: hash.keyExpiry)
     }
 
-    package init(_ entry: GrepvineEntry) {
+    package init(_ entry: StoredEntry) {
         self.init(recordBytes: entry.value, entry.contentType, recordExpiry: entry.expiry)
     }
 

@@ -6,6 +6,8 @@ extension AtomicCommand {
         .hidden(ComputeCommand.inspectName, write: false, computeHandler),
         .hidden(ComputeCommand.fillName, computeHandler),
         .hidden(ComputeCommand.leaseName, computeHandler),
+        .hidden(ComputeCommand.createTagName, computeHandler),
+        .hidden(ComputeCommand.invalidateTagName, traits: .removes, computeHandler),
     ]
 
     /// Whether the command, which gave this reply, has deleted its key or would have deleted it.
@@ -16,13 +18,15 @@ extension AtomicCommand {
 
     /// Whether the command, which gave this reply, must be written even if it changed no value.
     package func isFill(replying reply: CommandReply) -> Bool {
-        name == ComputeCommand.fillName && reply == .ok
+        (name == ComputeCommand.fillName || name == ComputeCommand.invalidateTagName)
+            && reply == .ok
     }
 
     private static let computeHandler: Handler = {
         (value, arguments, context) throws(CommandFailure) in
         guard let command = ComputeCommand(arguments.all),
-            context.isSystemRecord == (arguments.name == ComputeCommand.leaseName)
+            context.isSystemRecord == (arguments.name == ComputeCommand.leaseName),
+            TagKey.contains(context.key) == (command == .createTag || command == .invalidateTag)
         else { throw .syntax }
         func record(_ text: String, _ ttl: Duration) -> StoredValue {
             StoredValue(Array(text.utf8), .system, expiry: context.now + ttl)
@@ -44,7 +48,7 @@ extension AtomicCommand {
             if let text = value.map({ String(decoding: $0.bytes, as: UTF8.self) }),
                 text != "\(holder)", text != replacing?.description
             {
-                return GrepvineVersion(text) == nil ? .null : .text(text)
+                return AtomicCommand(arguments.all).isLock ? .null : .text(text)
             }
             value = record("\(holder)", ttl)
         case .renew(let holder, let ttl):
@@ -53,6 +57,9 @@ extension AtomicCommand {
         case .release(let holder, let result):
             guard value?.bytes == Array("\(holder)".utf8) else { return .null }
             value = result.map { record("\($0.placeholder)", $0.ttl) }
+        case .createTag:
+            if value == nil { value = StoredValue([], .tag, expiry: context.now + TagKey.lifetime) }
+        case .invalidateTag: value = nil
         }
         return .ok
     }
@@ -78,5 +85,6 @@ extension StoredValue {
             }
         if let expiry, expiry <= now { return nil }
         self.init(value.bytes, value.contentType, expiry: expiry)
+        stamp = value.stamp
     }
 }

@@ -387,6 +387,8 @@ package struct TransactionContext: Sendable {
         try value?.checkSize(context.on(GrepvineKey(key)), replacing: isCopy ? value : old)
         willChange(position)
         entries[position].value = value
+        // A stamp is valid only under the key for which the value was computed.
+        entries[position].value?.stamp = 0
         entries[position].effects.insert(.updated)
         if (old == nil) != (value == nil) { noteToggle(of: GrepvineKey(key)) }
         meter.growth += (value?.sizeBound ?? 0) - (old?.sizeBound ?? 0)

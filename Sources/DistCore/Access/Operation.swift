@@ -52,16 +52,16 @@ package enum AccessDenial: Error, Hashable, Sendable {
     }
 
     /// Returns the failure for the Swift client and for HTTP.
-    package func failure(user: String) -> GrepvineFailure {
+    package func failure(user: String) -> GrepvineError {
         switch self {
-        case .unauthenticated: GrepvineFailure(.unauthenticated, message(user: user))
-        case .rateLimited: GrepvineFailure(.rateLimited, message(user: user))
+        case .unauthenticated: GrepvineError.notApplied(.unauthenticated, message(user: user))
+        case .rateLimited: GrepvineError.notApplied(.rateLimited, message(user: user))
         case .key(let key):
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .permissionDenied,
                 "User \(user) has no permissions to access the '\(GrepvineKey(key))' key"
             )
-        default: GrepvineFailure(.permissionDenied, message(user: user))
+        default: GrepvineError.notApplied(.permissionDenied, message(user: user))
         }
     }
 

@@ -3,15 +3,15 @@
 /// Each hook is optional, and nothing is computed for a hook that is nil.
 public struct GrepvineHooks: Sendable {
     /// The destination of log events.
-    public var logger: (any GrepvineLogger)?
+    public var logger: GrepvineLogger?
     /// The factory of counters, gauges and timers.
     public var metrics: (any GrepvineMetricsRecorder)?
     /// The factory of spans. Only a client uses it.
     public var tracer: (any GrepvineTracer)?
 
     /// Creates a set of hooks. Those that are omitted are unset.
-    public init(
-        logger: (any GrepvineLogger)? = nil, metrics: (any GrepvineMetricsRecorder)? = nil,
+    package init(
+        logger: GrepvineLogger? = nil, metrics: (any GrepvineMetricsRecorder)? = nil,
         tracer: (any GrepvineTracer)? = nil
     ) {
         self.logger = logger

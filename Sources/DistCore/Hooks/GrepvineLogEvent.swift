@@ -3,7 +3,7 @@
 /// Keys and values appear only at debug level, and credentials never do.
 public struct GrepvineLogEvent: Sendable, CustomStringConvertible {
     /// The severity of a log event, in ascending order.
-    public enum Level: Comparable, CaseIterable, Sendable {
+    @nonexhaustive public enum Level: Comparable, CaseIterable, Sendable {
         /// Details of single requests, such as retries.
         case debug
         /// Expected changes, such as a new connection or topology.
@@ -35,7 +35,7 @@ public struct GrepvineLogEvent: Sendable, CustomStringConvertible {
     public let fields: [(name: String, value: String)]
 
     /// Creates an event, for example to test a logger.
-    public init(
+    package init(
         time: GrepvineTime, level: Level, source: String, name: String,
         fields: [(name: String, value: String)] = []
     ) {

@@ -1,32 +1,29 @@
 /// A destination for structured log events, such as a bridge to swift-log.
-public protocol GrepvineLogger: Sendable {
-    /// Returns whether events of this level are wanted. It must return at once, because an
-    /// embedded node calls it on its own thread. A client notices a new answer within a second.
-    func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool
-
-    /// Records an event of a level that is enabled.
-    func log(_ event: GrepvineLogEvent)
-}
-
-/// A logger that passes events to a closure.
 ///
-///     let logger = GrepvineClosureLogger(minimum: .warning) { print($0) }
-public struct GrepvineClosureLogger: GrepvineLogger {
-    private let minimum: GrepvineLogEvent.Level
-    private let handler: @Sendable (GrepvineLogEvent) -> Void
+///     let logger = GrepvineLogger(minimum: .warning) { print($0) }
+public struct GrepvineLogger: Sendable {
+    package let isEnabled: @Sendable (GrepvineLogEvent.Level) -> Bool
+    package let log: @Sendable (GrepvineLogEvent) -> Void
 
-    /// Creates a logger that calls `handler` for each event at the level `minimum` or above.
+    /// Creates a logger that calls `log` for each event at the level `minimum` or above.
     public init(
         minimum: GrepvineLogEvent.Level = .info,
-        _ handler: @escaping @Sendable (GrepvineLogEvent) -> Void
+        _ log: @escaping @Sendable (GrepvineLogEvent) -> Void
     ) {
-        self.minimum = minimum
-        self.handler = handler
+        self.init(isEnabled: { $0 >= minimum }, log: log)
     }
 
-    /// Returns whether `level` is at least the logger's minimum.
-    public func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool { level >= minimum }
-
-    /// Calls the closure.
-    public func log(_ event: GrepvineLogEvent) { handler(event) }
+    /// Creates a logger whose level can change.
+    ///
+    /// - Parameters:
+    ///   - isEnabled: Returns whether events of a level are wanted. It must return at once, because
+    ///     an embedded node calls it on its own thread. A client notices a new answer within a
+    ///     second.
+    ///   - log: Records an event of a level that is enabled.
+    public init(
+        isEnabled: @escaping @Sendable (GrepvineLogEvent.Level) -> Bool,
+        log: @escaping @Sendable (GrepvineLogEvent) -> Void
+    ) {
+        (self.isEnabled, self.log) = (isEnabled, log)
+    }
 }

@@ -21,7 +21,7 @@ public protocol GrepvineSpan: Sendable {
 }
 
 /// The value of a span's attribute.
-public enum GrepvineSpanAttribute: Hashable, Sendable {
+@nonexhaustive public enum GrepvineSpanAttribute: Hashable, Sendable {
     /// A string.
     case string(String)
     /// An integer.

@@ -3,7 +3,7 @@
 /// The levels set R and W of the Dynamo paper (DeCandia et al., 2007). With `quorum` for both, the
 /// replica sets of reads and writes overlap, so a read returns the latest successful write or a
 /// newer one.
-public enum GrepvineConsistency: String, Sendable, CaseIterable {
+@nonexhaustive public enum GrepvineConsistency: String, Sendable, CaseIterable {
     /// One replica. This level has the lowest latency, but a read may return a stale value.
     case one = "ONE"
     /// A majority of the replicas in the coordinator's zone. A read sees the writes that were
@@ -17,7 +17,7 @@ public enum GrepvineConsistency: String, Sendable, CaseIterable {
 
     /// Parses `ONE`, `LOCAL_QUORUM`, `QUORUM` or `ALL`, ignoring case. Returns nil for any other
     /// text.
-    public init?(_ text: some StringProtocol) {
+    package init?(_ text: some StringProtocol) {
         guard let level = Self.allCases.first(where: { $0.rawValue == text.uppercased() })
         else { return nil }
         self = level

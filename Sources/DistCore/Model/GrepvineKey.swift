@@ -9,7 +9,7 @@ public struct GrepvineKey: Hashable, Sendable, Codable {
     public let bytes: [UInt8]
 
     /// The maximum length of a key: 65,535 bytes.
-    public static let maxLength = 65_535
+    package static let maxLength = 65_535
 
     /// Creates a key from raw bytes.
     public init(_ bytes: [UInt8]) { self.bytes = bytes }

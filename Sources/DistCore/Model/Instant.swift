@@ -28,10 +28,10 @@ package struct Instant: Hashable, Comparable, Sendable {
 /// different machines are subject to clock skew.
 public struct GrepvineTime: Hashable, Comparable, Sendable, Codable {
     /// Milliseconds since the Unix epoch (1970-01-01 00:00:00 UTC).
-    public let milliseconds: Int64
+    package let milliseconds: Int64
 
     /// Creates a time from milliseconds since the Unix epoch.
-    public init(milliseconds: Int64) { self.milliseconds = milliseconds }
+    package init(milliseconds: Int64) { self.milliseconds = milliseconds }
 
     /// Returns whether `left` is earlier than `right`.
     public static func < (left: GrepvineTime, right: GrepvineTime) -> Bool {
@@ -40,13 +40,13 @@ public struct GrepvineTime: Hashable, Comparable, Sendable, Codable {
 
     /// Adds a duration, truncated to whole milliseconds. The result saturates instead of
     /// overflowing.
-    public static func + (left: GrepvineTime, right: Duration) -> GrepvineTime {
+    package static func + (left: GrepvineTime, right: Duration) -> GrepvineTime {
         let (sum, overflow) = left.milliseconds.addingReportingOverflow(right.wholeMilliseconds)
         return GrepvineTime(milliseconds: overflow ? (right < .zero ? .min : .max) : sum)
     }
 
     /// Returns the duration from `right` to `left`, which is negative if `left` is earlier.
-    public static func - (left: GrepvineTime, right: GrepvineTime) -> Duration {
+    package static func - (left: GrepvineTime, right: GrepvineTime) -> Duration {
         .milliseconds(
             left.milliseconds.subtractingReportingOverflow(right.milliseconds).partialValue)
     }

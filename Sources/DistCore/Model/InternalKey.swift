@@ -100,16 +100,26 @@ package enum InternalKey {
 extension GrepvineKey {
     /// Whether a client may use these bytes as a key.
     package static func isValid(_ key: UnsafeRawBufferPointer) -> Bool {
+        unsafe isReadable(key) && !TagKey.contains(key)
+    }
+
+    package static func isValid(_ key: [UInt8]) -> Bool { isReadable(key) && !TagKey.contains(key) }
+
+    /// Whether a client may get and track this key: a valid key, or that of a tag.
+    package static func isReadable(_ key: UnsafeRawBufferPointer) -> Bool {
         unsafe !key.isEmpty && key.count <= maxLength && !InternalKey.contains(key)
     }
 
-    package static func isValid(_ key: [UInt8]) -> Bool {
+    package static func isReadable(_ key: [UInt8]) -> Bool {
         !key.isEmpty && key.count <= maxLength && !InternalKey.contains(key)
     }
 
     /// Explains why a client may not use these bytes as a key; nil if it may.
     package static func validationError(_ key: [UInt8]) -> String? {
         guard !isValid(key) else { return nil }
+        if TagKey.contains(key), isReadable(key) {
+            return #"keys that begin with "\xfegrepvine:tag:" are reserved"#
+        }
         return InternalKey.contains(key)
             ? #"keys that begin with "\xffgrepvine" are reserved"#
             : "key is \(key.count) bytes, the length must be 1 to \(maxLength) bytes"

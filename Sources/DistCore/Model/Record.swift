@@ -42,6 +42,8 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
     package static let chunkByName = GrepvineContentType(rawValue: 12)
     /// A job or an idempotency record (`SystemRecordRequest`). It is stored under an `InternalKey`.
     package static let system = GrepvineContentType(rawValue: 11)
+    /// A tag of computed values, of which only the version matters. It is stored under a `TagKey`.
+    package static let tag = GrepvineContentType(rawValue: 10)
     /// A transaction's `CommitRecord`. It is hidden from grep and from key listings.
     package static let commit = GrepvineContentType(rawValue: 15)
     /// Redis collections, stored as text with one element per line.
@@ -91,11 +93,11 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
     package var kind: UInt8 { isCollection ? unchunked.rawValue : 0 }
 
     /// Whether only a node may write a record of this type: a chunk, a root that lists chunks, a
-    /// commit record, a system record or a metadata record.
-    package var isInternal: Bool { (11...15).contains(rawValue) || isChunked }
+    /// commit record, a system record, a metadata record or a tag.
+    package var isInternal: Bool { (10...15).contains(rawValue) || isChunked }
 
     /// Whether keys of this type are internal and omitted from key listings.
-    package var isHidden: Bool { isPinned || isChunk }
+    package var isHidden: Bool { isPinned || isChunk || self == .tag }
 
     /// Whether a record of this type is exempt from eviction.
     package var isPinned: Bool { self == .commit || self == .system }
@@ -109,17 +111,20 @@ package struct Record: Hashable, Sendable {
 
     package var key: GrepvineKey
     package var version: GrepvineVersion
-    package var kind: RecordKind
     /// From this time on, the record is treated as a tombstone with the same version.
     package var expiry: GrepvineTime?
+    package var kind: RecordKind
     package var contentType: GrepvineContentType
     /// The value's bytes; empty for a tombstone.
     package var value: [UInt8]
+    /// The number with which a client has stored a computed value, to compare it with the value's
+    /// tags later. It is opaque to nodes, and 0 for other values and for tombstones.
+    package var stamp: UInt64
 
     package init(
         key: GrepvineKey, version: GrepvineVersion, kind: RecordKind = .value,
         expiry: GrepvineTime? = nil,
-        contentType: GrepvineContentType = .bytes, value: [UInt8] = []
+        contentType: GrepvineContentType = .bytes, value: [UInt8] = [], stamp: UInt64 = 0
     ) {
         self.key = key
         self.version = version
@@ -127,6 +132,7 @@ package struct Record: Hashable, Sendable {
         self.expiry = expiry
         self.contentType = contentType
         self.value = value
+        self.stamp = stamp
     }
 
     package static func tombstone(_ key: GrepvineKey, _ version: GrepvineVersion) -> Record {
@@ -143,7 +149,8 @@ package struct Record: Hashable, Sendable {
 
 /// Byte offsets and flag bits of an encoded record, as used in memory segments, log files and
 /// network frames. Integers are little-endian. The header is followed by the key, an optional
-/// expiry time, the value, a newline, and zero padding to a multiple of eight bytes.
+/// expiry time, an optional stamp, the value, a newline, and zero padding to a multiple of eight
+/// bytes.
 package enum RecordLayout {
     /// Offset of the CRC32C of all following bytes up to the newline. The log computes it;
     /// elsewhere it is 0.
@@ -162,19 +169,26 @@ package enum RecordLayout {
     /// Flag: the key is followed by an 8-byte expiry time in milliseconds since the Unix epoch.
     package static let expires: UInt16 = 1 << 11
     /// Flag, used only in memory: the value was moved to disk, and this record is a stub with only
-    /// the header, key and expiry time, followed by the location of the full record.
+    /// the fields before the value, followed by the location of the full record.
     package static let isStub: UInt16 = 1 << 12
     /// Flag, used only in a node's own memory and log: the value is compressed.
     package static let isCompressed: UInt16 = 1 << 13
+    /// Flag: the value is preceded by an 8-byte stamp, which is not 0.
+    package static let isStamped: UInt16 = 1 << 14
 
     /// The encoded size of a record in bytes, including padding.
-    package static func size(keyLength: Int, valueLength: Int, expires: Bool) -> Int {
-        (headerSize + keyLength + (expires ? 8 : 0) + valueLength + 1 + 7) & ~7
+    package static func size(
+        keyLength: Int, valueLength: Int, expires: Bool, isStamped: Bool = false
+    ) -> Int {
+        (headerSize + keyLength + (expires ? 8 : 0) + (isStamped ? 8 : 0) + valueLength + 8) & ~7
     }
 
     /// Builds the `flags` field of a full record (not the stub of a value moved to disk).
-    package static func flags(_ partition: Partition, _ kind: RecordKind, expires: Bool) -> UInt16 {
+    package static func flags(
+        _ partition: Partition, _ kind: RecordKind, expires: Bool, isStamped: Bool
+    ) -> UInt16 {
         partition.number | (kind == .tombstone ? isTombstone : 0) | (expires ? Self.expires : 0)
+            | (isStamped ? Self.isStamped : 0)
     }
 
     /// Extracts the partition from a `flags` field. Every 10-bit value is a valid partition.
@@ -183,10 +197,10 @@ package enum RecordLayout {
     }
 
     /// Whether `flags` is valid for a record that was not spilled to disk: no unknown bits are set,
-    /// and a tombstone has no value.
+    /// and a tombstone has neither a value nor a stamp.
     package static func areValidFlags(_ flags: UInt16, hasValue: Bool) -> Bool {
-        flags & ~(partitionBits | isTombstone | expires) == 0
-            && (flags & isTombstone == 0 || !hasValue)
+        flags & ~(partitionBits | isTombstone | expires | isStamped) == 0
+            && (flags & isTombstone == 0 || !hasValue && flags & isStamped == 0)
     }
 }
 
@@ -206,7 +220,8 @@ extension Record {
     /// The size of the encoded record in bytes.
     package var encodedSize: Int {
         RecordLayout.size(
-            keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
+            keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil,
+            isStamped: stamp != 0)
     }
 
     /// Encodes the record into the first `encodedSize` bytes of a buffer.
@@ -225,9 +240,10 @@ extension Record {
             let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[offset...])
             unsafe blob.withUnsafeBytes { unsafe rest.copyMemory(from: $0) }
         }
-        let flags = RecordLayout.flags(Partition(of: key), kind, expires: expiry != nil)
+        let flags = RecordLayout.flags(
+            Partition(of: key), kind, expires: expiry != nil, isStamped: stamp != 0)
         let keyEnd = RecordLayout.headerSize + key.bytes.count
-        let valueStart = keyEnd + (expiry == nil ? 0 : 8)
+        let valueStart = keyEnd + (expiry == nil ? 0 : 8) + (stamp == 0 ? 0 : 8)
         // The padding is in the last word.
         store(UInt64(0), at: encodedSize - 8)
         store(UInt32(0), at: RecordLayout.checksum)
@@ -239,6 +255,7 @@ extension Record {
         store(contentType.rawValue, at: RecordLayout.contentType)
         copy(key.bytes, to: RecordLayout.headerSize)
         if let expiry { store(Self.encodedExpiry(expiry), at: keyEnd) }
+        if stamp != 0 { store(stamp, at: valueStart - 8) }
         copy(value, to: valueStart)
         store(UInt8(ascii: "\n"), at: valueStart + value.count)
     }
@@ -259,19 +276,22 @@ extension Record {
         let keyLength = bytes.loadUInt16(RecordLayout.keyLength)
         let flags = UInt16(bytes.loadUInt16(RecordLayout.flags))
         let expires = flags & RecordLayout.expires != 0
+        let isStamped = flags & RecordLayout.isStamped != 0
         let keyEnd = RecordLayout.headerSize + keyLength
-        let valueStart = keyEnd + (expires ? 8 : 0)
+        let valueStart = keyEnd + (expires ? 8 : 0) + (isStamped ? 8 : 0)
         let end = valueStart + valueLength
         guard keyLength > 0,
             bytes.byteCount
                 == RecordLayout.size(
-                    keyLength: keyLength, valueLength: valueLength, expires: expires),
+                    keyLength: keyLength, valueLength: valueLength, expires: expires,
+                    isStamped: isStamped),
             bytes.hasValidTrailer(from: end),
             RecordLayout.areValidFlags(flags, hasValue: valueLength > 0)
         else { return nil }
         let expiry = expires ? Int64(bitPattern: UInt64(littleEndian: bytes.loadUInt64(keyEnd))) : 0
+        let stamp = isStamped ? UInt64(littleEndian: bytes.loadUInt64(valueStart - 8)) : 0
         let key = bytes.extracting(RecordLayout.headerSize..<keyEnd)
-        guard expires ? expiry > 0 : true,
+        guard expires ? expiry > 0 : true, isStamped == (stamp != 0),
             Slot(of: key).partition == RecordLayout.partition(flags)
         else { return nil }
         self.init(
@@ -283,7 +303,7 @@ extension Record {
             kind: flags & RecordLayout.isTombstone == 0 ? .value : .tombstone,
             expiry: expires ? GrepvineTime(milliseconds: expiry) : nil,
             contentType: GrepvineContentType(rawValue: bytes[RecordLayout.contentType]),
-            value: [UInt8](copying: bytes.extracting(valueStart..<end)))
+            value: [UInt8](copying: bytes.extracting(valueStart..<end)), stamp: stamp)
     }
 }
 

@@ -6,7 +6,7 @@ public struct GrepvineNearCacheStatistics: Hashable, Sendable {
     public package(set) var misses = 0
     /// The number of misses for which the key was cached, but its node had not confirmed it within
     /// `maxStaleness`. It grows while a node is slow or unreachable.
-    public package(set) var unconfirmedMisses = 0
+    package var unconfirmedMisses = 0
     /// The number of entries that a node invalidated, or that were dropped with a connection.
     public package(set) var invalidations = 0
     /// The number of entries that were evicted to stay within `maxBytes`.

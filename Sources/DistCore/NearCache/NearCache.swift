@@ -25,7 +25,7 @@ package struct NearCache: Sendable {
         /// Whether another read has found the key absent, which has no version to compare.
         var hasSeenAbsence = false
 
-        func admits(_ entry: GrepvineEntry?) -> Bool {
+        func admits(_ entry: StoredEntry?) -> Bool {
             guard !isInvalidated else { return false }
             guard let entry else { return newestSeen == .zero }
             // A chunked collection is only a list of chunks, which may be gone at the next read.
@@ -66,7 +66,7 @@ package struct NearCache: Sendable {
     /// - Parameter hash: The key's `FastHash` with this cache's seed.
     package mutating func lookup(
         _ key: RawSpan, hash: UInt64, atLeast: GrepvineVersion?, at now: Instant
-    ) -> GrepvineEntry?? {
+    ) -> StoredEntry?? {
         if let slot = table.slot(of: key, hash: hash), now < table[slot].expiresAt,
             table[slot].version >= atLeast ?? .zero
         {
@@ -175,7 +175,7 @@ package struct NearCache: Sendable {
         holders[holder] = Holder()
     }
 
-    private mutating func observe(_ entry: GrepvineEntry?, of key: GrepvineKey) {
+    private mutating func observe(_ entry: StoredEntry?, of key: GrepvineKey) {
         if !fills.isEmpty, var fill = fills[key] {
             fill.newestSeen = max(fill.newestSeen, entry?.version ?? .zero)
             fill.hasSeenAbsence = fill.hasSeenAbsence || entry == nil

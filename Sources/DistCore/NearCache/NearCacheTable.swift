@@ -9,7 +9,7 @@ struct NearCacheTable: Sendable {
         var key: [UInt8] = []
         var hash: UInt64 = 0
         /// Nil if the key is cached as absent.
-        var entry: GrepvineEntry?
+        var entry: StoredEntry?
         /// The entry's version, or a version that an absent key is known to have reached.
         var version = GrepvineVersion.zero
         /// The end of the time for which the item's own read vouches.

@@ -1,7 +1,7 @@
 /// Describes why a read or write did not reach its consistency level, and whether it may have been
 /// applied (rules W4, W5).
 package struct QuorumFailure: Hashable, Sendable {
-    package var code: GrepvineFailure.Code
+    package var code: GrepvineError.Code
     package var level: GrepvineConsistency
     /// Number of replicas that replied successfully. The level requires `needed` of the `owners`
     /// replicas.
@@ -21,7 +21,7 @@ package struct QuorumFailure: Hashable, Sendable {
     package var outOfSpace: [NodeID]
 
     package init(
-        code: GrepvineFailure.Code, level: GrepvineConsistency, reached: Int, needed: Int,
+        code: GrepvineError.Code, level: GrepvineConsistency, reached: Int, needed: Int,
         owners: Int,
         missing: [NodeID], isDefinite: Bool, version: GrepvineVersion? = nil, epoch: UInt64? = nil,
         outOfSpace: [NodeID] = []
@@ -58,13 +58,15 @@ package struct QuorumFailure: Hashable, Sendable {
     /// Converts this to the failure that clients see. `name` supplies the display names of the
     /// missing replicas, and `remedy` follows the cause in the message.
     package func failure(remedy: String? = nil, naming name: (NodeID) -> String = \.short)
-        -> GrepvineFailure
+        -> GrepvineError
     {
         let cause = cause(naming: name) + (remedy.map { "; \($0)" } ?? "")
-        if code == .stale { return GrepvineFailure(code, cause) }
+        if code == .stale { return GrepvineError.notApplied(code, cause) }
         // No version means that no write was attempted, so the message need not say if it applied.
-        if version == nil, isDefinite { return GrepvineFailure(code, cause, epoch: epoch) }
-        return GrepvineFailure(
+        if version == nil, isDefinite {
+            return GrepvineError(code, cause, isDefinite: true, epoch: epoch)
+        }
+        return GrepvineError(
             code, cause: cause, outcome: isDefinite ? .notApplied : .unknown, version: version,
             epoch: epoch)
     }

@@ -20,7 +20,7 @@ package struct ReadCoordinator: Sendable {
         case unreachable
         case overloaded
         case notOwner(epoch: UInt64)
-        case refused(GrepvineFailure.Code)
+        case refused(GrepvineError.Code)
     }
 
     /// The action that the caller must take next.
@@ -439,7 +439,7 @@ package struct ReadCoordinator: Sendable {
         }
     }
 
-    private var failureCode: GrepvineFailure.Code {
+    private var failureCode: GrepvineError.Code {
         let failures = replicas.compactMap(\.failure)
         if failures.contains(where: { if case .notOwner = $0 { true } else { false } }) {
             return .notOwner
@@ -451,7 +451,7 @@ package struct ReadCoordinator: Sendable {
 
     /// Describes the failed read. A read never introduces new data, so its failure is always
     /// definite.
-    func quorumFailure(_ code: GrepvineFailure.Code) -> QuorumFailure {
+    func quorumFailure(_ code: GrepvineError.Code) -> QuorumFailure {
         let isLate: (ReplicaState) -> Bool = { view in
             if case .repairing(let reply) = phase {
                 return view.repairState != .done && !view.holds(atLeast: reply.version)

@@ -146,7 +146,7 @@ package struct WriteCoordinator: Sendable {
     }
 
     /// Fails an unfinished write because its deadline has passed or further waiting is pointless.
-    package mutating func fail(_ reason: GrepvineFailure.Code = .timedOut) -> Step {
+    package mutating func fail(_ reason: GrepvineError.Code = .timedOut) -> Step {
         isFinished ? .wait : finish(.failed(quorumFailure(reason)))
     }
 
@@ -189,7 +189,7 @@ package struct WriteCoordinator: Sendable {
         /// It can give a conclusive reply once that round has finished.
         case promised
         /// The replica rejected the write and stored nothing.
-        case refused(GrepvineFailure.Code)
+        case refused(GrepvineError.Code)
         /// The request definitely did not reach the replica.
         case unreachable
         /// The request was sent, but no reply will arrive. The replica may have applied it.
@@ -422,7 +422,7 @@ extension WriteCoordinator {
     }
 
     /// The most significant reason that the consistency level was not reached.
-    private var failureCode: GrepvineFailure.Code {
+    private var failureCode: GrepvineError.Code {
         if replies.contains(where: { if case .notOwner? = $0 { true } else { false } }) {
             return .notOwner
         }
@@ -437,7 +437,7 @@ extension WriteCoordinator {
             && (isUnacceptedSoFar && haveAllPeersReplied || isAbsentFromPeers)
     }
 
-    private func quorumFailure(_ code: GrepvineFailure.Code) -> QuorumFailure {
+    private func quorumFailure(_ code: GrepvineError.Code) -> QuorumFailure {
         let missing = owners.indices.filter { index in
             guard let reply = replies[index] else {
                 return code == .timedOut && index != deferredLocalIndex

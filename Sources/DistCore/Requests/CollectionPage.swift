@@ -11,9 +11,9 @@ package struct CollectionPage: Hashable, Sendable {
     /// The cursor of the next page; nil on the last page.
     package let next: Int?
     /// The record that lists the collection's chunks, as read by the node if the request had none.
-    package var root: GrepvineEntry?
+    package var root: StoredEntry?
 
-    package init(bytes: [UInt8], next: Int?, root: GrepvineEntry? = nil) {
+    package init(bytes: [UInt8], next: Int?, root: StoredEntry? = nil) {
         self.bytes = bytes
         self.next = next
         self.root = root
@@ -43,7 +43,7 @@ package struct CollectionPage: Hashable, Sendable {
             let type = Self.integer(fields[3]).flatMap({ UInt8(exactly: $0) }),
             let version = GrepvineVersion(String(decoding: text, as: UTF8.self))
         else { return nil }
-        root = GrepvineEntry(
+        root = StoredEntry(
             value: value, contentType: GrepvineContentType(rawValue: type), version: version,
             expiry: Self.integer(fields[5]).map { GrepvineTime(milliseconds: $0) },
             mayBeStale: false)

@@ -1,8 +1,8 @@
 /// A step of the Swift client's get-or-compute, sent as an atomic command (docs/design/client.md).
 ///
 /// The first four steps run on the key itself, and the version in their response is the key's. The
-/// others run on the key's *lease record*, a system record that names the holder of the lease or
-/// notes that the last computation found nothing.
+/// next three run on the key's *lease record*, a system record that names the holder of the lease
+/// or notes that the last computation found nothing. The last two run on a `TagKey`.
 package enum ComputeCommand: Hashable, Sendable {
     /// Replies with the value's remaining time to live in milliseconds, -1 if it has no expiry, or
     /// null if the key has no value.
@@ -16,13 +16,18 @@ package enum ComputeCommand: Hashable, Sendable {
     /// Replaces the key's record and replies OK if it still has this version, and else replies
     /// null. Without a value, writes a new placeholder.
     case fill(ifVersion: GrepvineVersion, Value?)
-    /// Takes or extends the lease and replies OK. Replies null if another holder has it, or with
-    /// the placeholder of a "not found" result other than `replacing`.
+    /// Takes or extends the lease and replies OK. Otherwise replies with the decimal number of the
+    /// other holder (null for a lock), or the placeholder of a "not found" result other than
+    /// `replacing`.
     case acquire(holder: UInt64, ttl: Duration, replacing: GrepvineVersion?)
     /// Extends the lease and replies OK if the holder still has it, and else replies null.
     case renew(holder: UInt64, ttl: Duration)
     /// Ends the holder's lease, and optionally leaves a "not found" result in its place.
     case release(holder: UInt64, NotFound?)
+    /// Creates the tag unless it exists, and replies OK. The version in the response is the tag's.
+    case createTag
+    /// Deletes the tag and replies OK. Like a delete at QUORUM, it always writes a tombstone.
+    case invalidateTag
 
     /// A computed value and the attributes with which it is stored.
     package struct Value: Hashable, Sendable {
@@ -31,10 +36,14 @@ package enum ComputeCommand: Hashable, Sendable {
         package let contentType: GrepvineContentType
         /// Any expiration but `keep`.
         package let expiration: GrepvineExpiration
+        /// The stamp for the record, or 0 for a value without tags.
+        package let stamp: UInt64
 
         package init(
-            _ bytes: [UInt8], _ contentType: GrepvineContentType, _ expiration: GrepvineExpiration
+            _ bytes: [UInt8], _ contentType: GrepvineContentType, _ expiration: GrepvineExpiration,
+            stamp: UInt64 = 0
         ) {
+            self.stamp = stamp
             self.bytes = bytes
             self.contentType = contentType
             self.expiration = expiration
@@ -65,18 +74,22 @@ package enum ComputeCommand: Hashable, Sendable {
     package static let inspectName = " inspect"
     package static let fillName = " fill"
     package static let leaseName = " lease"
+    package static let createTagName = " tag"
+    package static let invalidateTagName = " untag"
 }
 
 extension ComputeCommand {
     /// Decodes a command. Returns nil for any other command, and for invalid arguments.
     package init?(_ arguments: [[UInt8]]) {
-        let words = arguments.prefix(5).map { String(decoding: $0.prefix(64), as: UTF8.self) }
+        let words = arguments.prefix(6).map { String(decoding: $0.prefix(64), as: UTF8.self) }
         switch (words.first, arguments.count) {
         case (Self.inspectName, 1): self = .inspect
+        case (Self.createTagName, 1): self = .createTag
+        case (Self.invalidateTagName, 1): self = .invalidateTag
         case (Self.fillName, 1): self = .placeholder
         case (Self.fillName, 2) where words[1] == "shared": self = .sharedPlaceholder
-        case (Self.fillName, 2), (Self.fillName, 6):
-            let value = arguments.count == 6 ? Self.value(arguments[5], words) : nil
+        case (Self.fillName, 2), (Self.fillName, 7):
+            let value = arguments.count == 7 ? Self.value(arguments[6], words) : nil
             guard let version = GrepvineVersion(words[1]), value != nil || arguments.count == 2
             else {
                 return nil
@@ -92,13 +105,13 @@ extension ComputeCommand {
 
     private static func value(_ bytes: [UInt8], _ words: [String]) -> Value? {
         guard let tag = UInt8(words[2]), tag <= GrepvineContentType.json.rawValue,
-            let number = Int64(words[4])
+            let number = Int64(words[4]), let stamp = UInt64(words[5])
         else { return nil }
         let type = GrepvineContentType(rawValue: tag)
         return switch words[3] {
-        case "never": Value(bytes, type, .never)
-        case "after": Value(bytes, type, .after(.milliseconds(number)))
-        case "at": Value(bytes, type, .at(GrepvineTime(milliseconds: number)))
+        case "never": Value(bytes, type, .never, stamp: stamp)
+        case "after": Value(bytes, type, .after(.milliseconds(number)), stamp: stamp)
+        case "at": Value(bytes, type, .at(GrepvineTime(milliseconds: number)), stamp: stamp)
         default: nil
         }
     }
@@ -135,12 +148,14 @@ extension AtomicCommand {
                 case .at(let time): ["at", "\(time.milliseconds)"]
                 }
             let words = [ComputeCommand.fillName, "\(version)", "\(value.contentType.rawValue)"]
-            self.init((words + expiry).map { Array($0.utf8) } + [value.bytes])
+            self.init((words + expiry + ["\(value.stamp)"]).map { Array($0.utf8) } + [value.bytes])
         case .acquire(let holder, let ttl, let placeholder):
             self.init(lease: "acquire", holder, ttl, placeholder)
         case .renew(let holder, let ttl): self.init(lease: "renew", holder, ttl, nil)
         case .release(let holder, let result):
             self.init(lease: "release", holder, result?.ttl ?? .zero, result?.placeholder)
+        case .createTag: self.init(ComputeCommand.createTagName)
+        case .invalidateTag: self.init(ComputeCommand.invalidateTagName)
         }
     }
 
@@ -164,6 +179,11 @@ extension AtomicCommand {
     package var isCompute: Bool {
         name.utf8.first == UInt8(ascii: " ")
             && (name == ComputeCommand.inspectName || name == ComputeCommand.fillName
-                || name == ComputeCommand.leaseName)
+                || name == ComputeCommand.leaseName || isForTag)
+    }
+
+    /// Whether this has the name of `createTag` or `invalidateTag`.
+    package var isForTag: Bool {
+        name == ComputeCommand.createTagName || name == ComputeCommand.invalidateTagName
     }
 }

@@ -15,7 +15,7 @@ public struct GrepHit: Hashable, Sendable {
         /// that match.
         public var matches: [Range<Int>]
         /// Whether the line ends with a line feed. Only the last line of a document can lack one.
-        public var hasLineFeed: Bool
+        package var hasLineFeed: Bool
 
         /// Creates a line.
         package init(
@@ -49,10 +49,10 @@ public struct GrepHit: Hashable, Sendable {
     public var lines: [Line]
     /// The byte offset of the document's first NUL byte, or nil if the search detected none. See
     /// `GrepQuery.BinaryMode`.
-    public var binaryOffset: Int?
+    package var binaryOffset: Int?
     /// The encodings that were removed to find this hit. Unless it is empty, the lines and their
     /// offsets are those of the decoded value.
-    public var encodings: GrepEncodings
+    package var encodings: GrepEncodings
 
     /// Creates a hit.
     package init(

@@ -24,46 +24,46 @@ public struct GrepQuery: Hashable, Sendable {
         package var searchesAllOwners = false
 
         /// Creates options with every option off.
-        public init() {}
+        package init() {}
     }
 
     /// What the pattern is matched against.
-    public enum Target: UInt8, Sendable {
+    @nonexhaustive public enum Target: CaseIterable, NumberedCase, Sendable {
         /// Values as they are stored, and after removing compression, base64 and JSON escapes.
-        case values = 0
+        case values
         /// Only the stored bytes of values, as ripgrep would search them (`--raw`).
-        case rawValues = 1
+        case rawValues
         /// Key names (`--keys`). The query must have no JSON path.
-        case keys = 2
+        case keys
         /// Nothing: the hits are the values that `GrepSummary.unreadableValues` would count
         /// (`--unreadable`). The pattern must be empty, and the output `keys`.
-        case unreadableValues = 3
+        case unreadableValues
         /// Nothing: the hits are the binary values of unknown format (`--unrecognized`). See
         /// `GrepSummary.unrecognizedValues`. The pattern must be empty, and the output `keys`.
-        case unrecognizedValues = 4
+        case unrecognizedValues
 
         /// Whether the query lists values that a search cannot read.
         package var isListing: Bool { self == .unreadableValues || self == .unrecognizedValues }
     }
 
     /// The information that each `GrepHit` contains.
-    public enum Output: UInt8, Sendable {
+    @nonexhaustive public enum Output: CaseIterable, NumberedCase, Sendable {
         /// The matching lines and their context.
-        case lines = 0
+        case lines
         /// Only the number of matching lines in each document (`-c`).
-        case lineCounts = 1
+        case lineCounts
         /// Only the keys of documents that have a matching line (`-l`).
-        case keys = 2
+        case keys
         /// Only the number of matches in each document, counting every match on a line
         /// (`--count-matches`).
-        case matchCounts = 3
+        case matchCounts
         /// Only the keys of documents that have no matching line (`--files-without-match`).
-        case keysWithoutMatch = 4
+        case keysWithoutMatch
     }
 
     /// How to search binary documents, which are those that contain a NUL byte. The modes follow
     /// ripgrep. The matching elements of a Redis collection are returned in every mode.
-    public enum BinaryMode: UInt8, Sendable {
+    package enum BinaryMode: UInt8, Sendable {
         /// Searches binary documents as if they were text (`-a`).
         case text = 0
         /// Stops searching a document when a NUL byte is detected. This is ripgrep's default for
@@ -77,7 +77,7 @@ public struct GrepQuery: Hashable, Sendable {
     }
 
     /// How many replicas of each partition a search reads.
-    public enum Consistency: String, Sendable, CaseIterable {
+    package enum Consistency: String, Sendable, CaseIterable {
         /// One replica, which may not have applied an acknowledged write yet.
         case one = "ONE"
         /// A majority of the replicas. A complete result contains every matching document whose
@@ -86,17 +86,17 @@ public struct GrepQuery: Hashable, Sendable {
         case quorum = "QUORUM"
 
         /// Parses `ONE` or `QUORUM`, ignoring case. Returns nil for any other text.
-        public init?(_ text: some StringProtocol) { self.init(rawValue: text.uppercased()) }
+        package init?(_ text: some StringProtocol) { self.init(rawValue: text.uppercased()) }
     }
 
     /// The order of the hits. Documents with the same time are in key order.
-    public enum Order: UInt8, Sendable {
+    @nonexhaustive public enum Order: CaseIterable, NumberedCase, Sendable {
         /// Ascending keys.
-        case key = 0
+        case key
         /// `GrepHit.time`, ascending (`--sort time`).
-        case oldestFirst = 1
+        case oldestFirst
         /// `GrepHit.time`, descending (`--sortr time`).
-        case newestFirst = 2
+        case newestFirst
     }
 
     /// The regular expression to search for, or a literal string if `options.isLiteral` is set.
@@ -119,7 +119,7 @@ public struct GrepQuery: Hashable, Sendable {
     /// have a time. Matches without one are not returned; see `GrepSummary.untimedValues`.
     public var timeField: String?
     /// The members to return instead of the matching lines, such as `status`, `user.id` or any JSON
-    /// path (`--fields`). The default is none, and the limit is `maxFields`.
+    /// path (`--fields`). The default is none, and the limit is 64.
     ///
     /// Each matching string, hash or element becomes one line: a JSON object with these names.
     /// Missing members are omitted. A path that can select several values gives an array. Values
@@ -129,7 +129,7 @@ public struct GrepQuery: Hashable, Sendable {
     /// query takes no cursor or order. The default, nil, returns hits.
     public var grouping: GrepGrouping?
     /// How to search documents that contain a NUL byte. The default is `text`.
-    public var binary = BinaryMode.text
+    package var binary = BinaryMode.text
     /// The number of context lines before each matching line (`-B`). The default is 0.
     public var contextBefore = 0
     /// The number of context lines after each matching line (`-A`). The default is 0.
@@ -160,10 +160,10 @@ public struct GrepQuery: Hashable, Sendable {
     /// searched on a replica that has these versions or newer ones, or else is reported as `stale`.
     /// The list may change between pages. It is limited by `maxKeyVersions` and
     /// `maxKeyVersionBytes`.
-    public var atLeast: [KeyVersion] = []
+    package var atLeast: [KeyVersion] = []
     /// How many replicas of each partition are searched. The default is `one`. With `quorum`, a
     /// partition of which no majority can be searched makes the result incomplete.
-    public var consistency = Consistency.one
+    package var consistency = Consistency.one
     /// The partitions to search; nil for all.
     package var partitions: PartitionSet?
     /// The limits of the user who sent the query; nil if there are none.
@@ -172,7 +172,7 @@ public struct GrepQuery: Hashable, Sendable {
     package var renewsTimeout = false
 
     /// Creates a query for `pattern` with default settings.
-    public init(_ pattern: String) { self.pattern = pattern }
+    package init(_ pattern: String) { self.pattern = pattern }
 
     /// Returns the equivalent of `grep --files-without-match -v ''`, which selects every key,
     /// including collections and keys with empty or binary values.
@@ -208,14 +208,14 @@ extension GrepQuery {
     package static let maxCursorLength = (GrepvineKey.maxLength + 80) * 4 / 3 + 3
 
     /// A key and a version of it that the client has read or written. See `GrepQuery.atLeast`.
-    public struct KeyVersion: Hashable, Sendable {
+    package struct KeyVersion: Hashable, Sendable {
         /// The key that was read or written.
-        public var key: GrepvineKey
+        package var key: GrepvineKey
         /// The minimum version of the key that the search must reflect.
-        public var version: GrepvineVersion
+        package var version: GrepvineVersion
 
         /// Creates a pair of a key and a version.
-        public init(_ key: GrepvineKey, _ version: GrepvineVersion) {
+        package init(_ key: GrepvineKey, _ version: GrepvineVersion) {
             self.key = key
             self.version = version
         }
@@ -232,11 +232,11 @@ extension GrepQuery {
     }
 
     /// The maximum number of `fields`: 64.
-    public static let maxFields = 64
+    package static let maxFields = 64
     /// The maximum number of elements in `atLeast`: 10,000. Replicas look up every one of them.
-    public static let maxKeyVersions = 10_000
+    package static let maxKeyVersions = 10_000
     /// The maximum total length of the keys in `atLeast`: 1 MiB.
-    public static let maxKeyVersionBytes = 1 << 20
+    package static let maxKeyVersionBytes = 1 << 20
 
     /// The reason why the query does not suit its target or its grouping; nil if it does.
     package var targetProblem: String? {
@@ -278,12 +278,12 @@ extension GrepQuery {
 
     /// Throws `badRequest` if a count is negative or the target does not suit the query, and
     /// `tooLarge` if `filter` or `atLeast` exceeds a limit.
-    package func checkLimits() throws(GrepvineFailure) {
+    package func checkLimits() throws(GrepvineError) {
         if let targetProblem {
-            throw GrepvineFailure(.badRequest, "\(targetProblem); nothing was searched")
+            throw GrepvineError.notApplied(.badRequest, "\(targetProblem); nothing was searched")
         }
         if let problem = filter.sizeProblem {
-            throw GrepvineFailure(.tooLarge, "\(problem); nothing was searched")
+            throw GrepvineError.notApplied(.tooLarge, "\(problem); nothing was searched")
         }
         let counts: KeyValuePairs<String, Int?> = [
             "contextBefore": contextBefore, "contextAfter": contextAfter, "limit": limit,
@@ -291,18 +291,18 @@ extension GrepQuery {
             "maxReplyBytes": maxReplyBytes,
         ]
         for case (let name, let count?) in counts where count < 0 {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .badRequest, "\(name) is \(count), the minimum is 0; nothing was searched")
         }
         guard atLeast.count <= Self.maxKeyVersions else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .tooLarge,
                 "the query requires \(atLeast.count) key versions, the limit is"
                     + " \(Self.maxKeyVersions); nothing was searched")
         }
         let bytes = atLeast.reduce(0) { $0 + $1.key.bytes.count }
         guard bytes <= Self.maxKeyVersionBytes else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .tooLarge,
                 "the keys of the query's required versions total \(bytes) bytes, the"
                     + " limit is \(Self.maxKeyVersionBytes); nothing was searched")
@@ -315,8 +315,8 @@ extension GrepQuery {
 public struct GrepFilter: Hashable, Sendable {
     /// Patterns for key names, as in Redis's `KEYS`. The last matching glob decides, and a glob
     /// that begins with `!` excludes the key. Any other glob limits the search to database 0, or to
-    /// the database that a `GrepQuery.keyPrefix` such as `@db1/` names. At most `maxGlobs` globs of
-    /// `maxTextLength` bytes each are allowed.
+    /// the database that a `GrepQuery.keyPrefix` such as `@db1/` names. At most 64 globs of
+    /// 1,024 bytes each are allowed.
     public var globs: [String] = []
     /// Selects documents with this content type.
     public var contentType: GrepvineContentType?
@@ -338,18 +338,18 @@ public struct GrepFilter: Hashable, Sendable {
     public var excluded: [String] = []
     /// Selects JSON documents in which a path exists (`$.user.name`) or satisfies a comparison
     /// (`$.items[*].price > 10`). Join conditions with `&&` to require all of them. At most
-    /// `maxTextLength` bytes are allowed.
+    /// 1,024 bytes are allowed.
     public var jsonPath: String?
 
     /// The maximum number of `globs`: 64.
-    public static let maxGlobs = 64
+    package static let maxGlobs = 64
     /// The maximum number of `required` and `excluded` patterns together: 16.
-    public static let maxPatterns = 16
+    package static let maxPatterns = 16
     /// The maximum length of each glob, each pattern and `jsonPath`: 1,024 bytes of UTF-8.
-    public static let maxTextLength = 1024
+    package static let maxTextLength = 1024
 
     /// Creates a filter that selects every document.
-    public init() {}
+    package init() {}
 
     /// The required patterns, followed by the excluded ones.
     package var patterns: [String] { required + excluded }
@@ -384,7 +384,7 @@ public struct GrepFilter: Hashable, Sendable {
 /// that here.
 public struct GrepSummary: Hashable, Sendable {
     /// A reason that a grep's results are incomplete.
-    public enum IncompleteReason: UInt8, CaseIterable, Hashable, Sendable, Codable {
+    package enum IncompleteReason: UInt8, CaseIterable, Hashable, Sendable, Codable {
         /// A partition had no reachable replica that was in sync, or no quorum of them.
         case unreachable = 0
         /// The query timed out.
@@ -439,7 +439,7 @@ public struct GrepSummary: Hashable, Sendable {
     /// The number of partitions, out of 1,024, that were not searched completely.
     public var missingPartitions: Int { missing.count }
     /// The reasons that the results are incomplete; empty if they are complete.
-    public var reasons: Set<IncompleteReason> = []
+    package var reasons: Set<IncompleteReason> = []
     /// The names of `reasons`, in the order of `IncompleteReason.allCases`.
     package var reasonNames: [String] {
         IncompleteReason.allCases.filter(reasons.contains).map(\.name)
@@ -464,4 +464,17 @@ public struct GrepSummary: Hashable, Sendable {
 
     /// Creates the summary of a complete search of no documents.
     package init() {}
+}
+
+/// An enumeration whose cases are encoded by their position, without making those numbers public.
+/// Add new cases at the end.
+package protocol NumberedCase: CaseIterable, Equatable where AllCases == [Self] {}
+
+extension NumberedCase {
+    package var number: UInt8 { UInt8(Self.allCases.prefix { $0 != self }.count) }
+
+    package init?(number: UInt8) {
+        guard number < Self.allCases.count else { return nil }
+        self = Self.allCases[Int(number)]
+    }
 }

@@ -103,7 +103,7 @@ extension Request {
 }
 
 /// The expiry to set when a key is written, like the expiry options of Redis's SET command.
-public enum GrepvineExpiration: Hashable, Sendable {
+@nonexhaustive public enum GrepvineExpiration: Hashable, Sendable {
     /// The key does not expire. Any existing expiry is removed.
     case never
     /// The key keeps the expiry of the value that the write replaces (`KEEPTTL`).
@@ -118,9 +118,9 @@ public enum GrepvineExpiration: Hashable, Sendable {
 /// A node's response to a `Request`. Each request has one success case, and any request can fail.
 /// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Response: Hashable, Sendable {
-    case entry(GrepvineEntry?)
+    case entry(StoredEntry?)
     /// The result of a read whose key the connection now holds, whether it exists or not.
-    case tracked(GrepvineEntry?)
+    case tracked(StoredEntry?)
     indirect case invalidations(InvalidationBatch)
     case written(GrepvineWriteReceipt)
     /// The reply of an atomic command and the version that it wrote or read; `.zero` if the key was
@@ -130,7 +130,7 @@ package enum Response: Hashable, Sendable {
     indirect case changes(ChangeBatch)
     indirect case statistics(PrefixStatistics)
     indirect case topology(Topology)
-    case members([GrepvineMember])
+    case members([MemberStatus])
     indirect case explanation(KeyPlacement)
     indirect case prefixRule(PrefixRule)
     case settings([SettingReport])
@@ -144,7 +144,7 @@ package enum Response: Hashable, Sendable {
     indirect case job(JobReport)
     indirect case access(AccessReport)
     indirect case ingested(IngestResult)
-    case failure(GrepvineFailure)
+    case failure(GrepvineError)
 }
 
 extension Response {
@@ -170,30 +170,32 @@ extension Response {
 }
 
 /// The result of reading a key: its value and metadata.
-public struct GrepvineEntry: Hashable, Sendable {
+package struct StoredEntry: Hashable, Sendable {
     /// The bytes of the value.
-    public var value: [UInt8]
-    /// The content type that the value was written with.
-    public var contentType: GrepvineContentType
+    package var value: [UInt8]
     /// The version of the write that produced the value.
-    public var version: GrepvineVersion
+    package var version: GrepvineVersion
+    /// The record's stamp, or 0 if it has none.
+    package var stamp: UInt64
     /// The time at which the key expires, or nil if it does not expire.
-    public var expiry: GrepvineTime?
+    package var expiry: GrepvineTime?
+    /// The content type that the value was written with.
+    package var contentType: GrepvineContentType
     /// Whether a newer version may exist, because the read used consistency level ONE on a key with
     /// several replicas.
-    public var mayBeStale: Bool
+    package var mayBeStale: Bool
 
     /// Creates an entry.
     package init(
         value: [UInt8], contentType: GrepvineContentType, version: GrepvineVersion,
-        expiry: GrepvineTime?,
-        mayBeStale: Bool
+        expiry: GrepvineTime?, mayBeStale: Bool, stamp: UInt64 = 0
     ) {
         self.value = value
         self.contentType = contentType
         self.version = version
         self.expiry = expiry
         self.mayBeStale = mayBeStale
+        self.stamp = stamp
     }
 }
 
@@ -202,10 +204,10 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
     /// The version assigned to the write.
     public var version: GrepvineVersion
     /// The number of replicas that had acknowledged the write when it completed. Hints are not
-    /// counted.
-    public var acks: Int
+    /// counted. This and `owners` are 0 for a conditional write, whose reply has neither.
+    package var acks: Int
     /// The total number of replicas of the key.
-    public var owners: Int
+    package var owners: Int
     /// Whether the key had a value before a delete or an expiry change, as Redis's DEL and EXPIRE
     /// report. Always true for a set.
     public var existed: Bool
@@ -216,6 +218,11 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
         self.acks = acks
         self.owners = owners
         self.existed = existed
+    }
+
+    /// Creates a receipt, for example in a fake. Nil stands for a version below that of any write.
+    public init(version: GrepvineVersion? = nil, existed: Bool = true) {
+        self.init(version: version ?? .zero, acks: 0, owners: 0, existed: existed)
     }
 }
 
@@ -235,9 +242,9 @@ package struct GrepBatch: Hashable, Sendable {
 
 /// The status of a cluster member, as seen by the node that handled the request. Membership spreads
 /// by gossip, so nodes may briefly disagree.
-public struct GrepvineMember: Hashable, Sendable, Codable, Validated {
+package struct MemberStatus: Hashable, Sendable, Codable, Validated {
     /// A member's state in the SWIM failure detector (Das, Gupta and Motivala, 2002).
-    public enum Liveness: String, Sendable, Codable {
+    package enum Liveness: String, Sendable, Codable {
         /// The member answers probes.
         case alive
         /// The member has failed a probe, and becomes `dead` unless it refutes the suspicion.
@@ -250,43 +257,43 @@ public struct GrepvineMember: Hashable, Sendable, Codable, Validated {
 
     package var id: NodeID
     /// The member's node name (`--name`).
-    public var name: String
+    package var name: String
     /// The address for RPC (TCP) and gossip (UDP).
-    public var address: GrepvineAddress
+    package var address: GrepvineAddress
     /// The member's port for the Redis protocol (RESP).
-    public var respPort: UInt16
+    package var respPort: UInt16
     /// The member's HTTP port.
-    public var httpPort: UInt16
+    package var httpPort: UInt16
     /// The member's availability zone label. Replicas are spread over zones where possible.
-    public var zone: String
+    package var zone: String
     /// The member's state in the failure detector.
-    public var liveness: Liveness
+    package var liveness: Liveness
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
     package var incarnation: UInt64
     /// A number that increases with every start of the member, usually its start time in
     /// milliseconds since the Unix epoch.
     package var bootEpoch: UInt64
     /// The number of partitions, out of 1,024, of which the member holds a replica.
-    public var ownedPartitions: Int
+    package var ownedPartitions: Int
     /// The number of owned partitions that the member is still recovering after data loss. Those
     /// replicas do not count towards quorums.
-    public var recoveringPartitions: Int
+    package var recoveringPartitions: Int
     /// The number of nodes that report failing to reach the member; 0 unless it is `suspect`.
     package var accusers = 0
     /// The smoothed round-trip time of gossip pings to the member, with microsecond resolution; nil
     /// before the first measurement.
-    public var roundTripTime: Duration?
+    package var roundTripTime: Duration?
     /// The smoothed latency of data requests to the member, with microsecond resolution; nil before
     /// the first measurement.
-    public var requestLatency: Duration?
+    package var requestLatency: Duration?
     /// Whether the reporting node routes requests to other replicas where possible, because too
     /// many requests to this member got no reply.
     package var isAvoided = false
     /// How far the member's wall clock is ahead of cluster time (negative if behind), with
     /// microsecond resolution; nil if there is no recent reading.
-    public var clockOffset: Duration?
+    package var clockOffset: Duration?
     /// The range of protocol versions that the member supports.
-    public var protocolVersions: ClosedRange<UInt16> = 1...1
+    package var protocolVersions: ClosedRange<UInt16> = 1...1
 
     package init(
         id: NodeID, name: String, address: GrepvineAddress, respPort: UInt16, httpPort: UInt16,
@@ -334,10 +341,10 @@ package struct KeyPlacement: Hashable, Sendable, Validated {
     /// A human-readable description of how this node serves reads and writes of the key.
     package var route: String
     /// The key's owners in order of preference, with this node's view of their status.
-    package var owners: [GrepvineMember]
+    package var owners: [MemberStatus]
 
     package init(
-        key: GrepvineKey, slot: Slot, partition: Partition, epoch: UInt64, owners: [GrepvineMember],
+        key: GrepvineKey, slot: Slot, partition: Partition, epoch: UInt64, owners: [MemberStatus],
         route: String
     ) {
         self.key = key

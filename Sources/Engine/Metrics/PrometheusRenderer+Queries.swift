@@ -92,7 +92,7 @@ extension PrometheusRenderer {
             node.feeds.count)
         report.counter(
             "feed_gaps_total", "Gaps that this node has reported in change feeds, by reason.",
-            by: "reason", GrepvineGap.Reason.allCases.map { ($0.rawValue, metrics.gaps[$0] ?? 0) })
+            by: "reason", FeedGap.Reason.allCases.map { ($0.rawValue, metrics.gaps[$0] ?? 0) })
     }
 
     static func journal(_ node: Node, _ report: inout PrometheusWriter) {

@@ -109,7 +109,7 @@ extension Node {
     package func readImmediately(
         _ key: GrepvineKey, level: GrepvineConsistency?, atLeast: GrepvineVersion?
     )
-        -> GrepvineEntry??
+        -> StoredEntry??
     {
         guard canAcceptRequests else { return nil }
         return replica.readImmediately(key, level: level, atLeast: atLeast, context)

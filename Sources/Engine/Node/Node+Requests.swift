@@ -83,7 +83,7 @@ extension Node {
     ) {
         switch request {
         case .get(let key, let level, let atLeast):
-            guard validate(key, id) else { return }
+            guard validate(key, allowingTag: true, id) else { return }
             let others = context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
             let level = level ?? context.configuration.readConsistency
             let isRemote = others.isEmpty && !context.isOwner(of: Partition(of: key))
@@ -99,7 +99,7 @@ extension Node {
                 purpose: .get(id, others),
                 deadline: end, context, replica)
         case .trackedGet(let key, let atLeast):
-            guard validate(key, id) else { return }
+            guard validate(key, allowingTag: true, id) else { return }
             startTrackedRead(key, id, atLeast: atLeast ?? written, until: end)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             guard validate(key, id), context.validate(value, contentType, id),
@@ -124,9 +124,9 @@ extension Node {
         case .atomic(_, let command) where command.mutation != nil:
             let cause = "'\(command.name)' is not a single-key command"
             context.reply(
-                .failure(GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)), to: id)
+                .failure(GrepvineError(.badRequest, cause: cause, outcome: .notApplied)), to: id)
         case .atomic(let key, let command):
-            guard validate(key, id) else { return }
+            guard validate(key, allowingTag: command.isForTag, id) else { return }
             if let reply = replica.localReply(to: command, on: key, context) {
                 return context.reply(.atomic(reply, .zero), to: id)
             }
@@ -233,26 +233,27 @@ extension Node {
         return false
     }
 
-    func validate(_ key: GrepvineKey, _ id: RequestID) -> Bool {
+    func validate(_ key: GrepvineKey, allowingTag: Bool = false, _ id: RequestID) -> Bool {
         if context.routes.maxOwnerCount == 0 {
             context.reply(.failure(notReadyFailure), to: id)
             return false
         }
+        if allowingTag, GrepvineKey.isReadable(key.bytes) { return true }
         guard let failure = context.failure(ofKey: key.bytes) else { return true }
         context.reply(.failure(failure), to: id)
         return false
     }
 
-    var notReadyFailure: GrepvineFailure {
-        GrepvineFailure(.notReady, formation.notReadyMessage(context))
+    var notReadyFailure: GrepvineError {
+        GrepvineError.notApplied(.notReady, formation.notReadyMessage(context))
     }
 
-    private static let queueTimeout = GrepvineFailure(
+    private static let queueTimeout = GrepvineError.notApplied(
         .timedOut,
         "timed out waiting for an earlier request for the same key on this connection;"
             + " nothing was written")
 
-    private static let chaosDisabled = GrepvineFailure(
+    private static let chaosDisabled = GrepvineError.notApplied(
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
 }
@@ -357,7 +358,7 @@ extension Node {
         {
             let text = "timed out waiting for memory (client-memory); nothing was written"
             guard context.now.instant < end else {
-                return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: id)
+                return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: id)
             }
         } else {
             end = end + (context.now.instant - waiter.since)
@@ -447,7 +448,7 @@ extension Node {
         return access.logIn(&caller, credentials, id, context)
     }
 
-    package func completeLogin(_ caller: inout Caller) -> GrepvineFailure? {
+    package func completeLogin(_ caller: inout Caller) -> GrepvineError? {
         defer { context.budget.setUser(caller.name, of: caller.session) }
         return access.completeLogin(&caller, context)
     }
@@ -468,7 +469,7 @@ extension Node {
         knownCommands: (String) -> Bool
     ) {
         guard requireTopology(id) else { return }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             let change = try access.begin(
                 request, by: caller, id, isCommand: { knownCommands($0) || Role.mentions($0) },
                 context)

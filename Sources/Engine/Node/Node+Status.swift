@@ -5,7 +5,7 @@ import GrepvineServices
 
 /// Status reports about this node and its view of the cluster.
 extension Node {
-    package func members() -> [GrepvineMember] { context.memberStatuses(replica) }
+    package func members() -> [MemberStatus] { context.memberStatuses(replica) }
 
     func handleRepairRequest(_ request: RepairRequest) -> Response {
         guard context.topology != nil else { return .failure(notReadyFailure) }
@@ -74,7 +74,7 @@ extension Node {
     package func ask(
         _ member: NodeID, for kind: StatusQueries.Report, _ request: RequestID
     )
-        throws(GrepvineFailure)
+        throws(GrepvineError)
     {
         guard member != id else { return context.reply(report(kind), to: request) }
         try statusQueries.ask(member, for: kind, request, context)

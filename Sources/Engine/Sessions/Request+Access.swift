@@ -17,8 +17,8 @@ extension Request {
     /// does not compile without a rule.
     package var operation: Operation? {
         switch self {
-        case .get(let key, _, _): Operation(.get, key, .read)
-        case .trackedGet(let key, _): Operation(.get, key, .read)
+        case .get(let key, _, _), .trackedGet(let key, _):
+            Operation(.get, TagKey.authorizedName(of: key), .read)
         // A batch names only keys that the connection has read.
         case .invalidations: Operation(.get)
         case .set(let key, _, _, _, _, _): Operation(.set, key, .write)
@@ -107,6 +107,8 @@ extension AtomicCommand {
         case ComputeCommand.inspectName: return Operation(.get, key, .read)
         case ComputeCommand.fillName, ComputeCommand.leaseName:
             return Operation(.set, key, .readWrite)
+        case ComputeCommand.createTagName, ComputeCommand.invalidateTagName:
+            return Operation(.set, TagKey.authorizedName(of: key), .readWrite)
         case CollectionUpload.commandName:
             return Operation(CommandDefinition.rule(of: "restore"), key, .write)
         case Self.batchName where isIncrementWithExpiry:

@@ -7,7 +7,7 @@ package import GrepvineServices
 package struct ResumableLogin {
     private enum State {
         case idle, pending
-        case answered(GrepvineFailure?)
+        case answered(GrepvineError?)
     }
 
     private var state = State.idle

@@ -30,7 +30,7 @@ struct RPCAuthorization {
             node.context.warn(
                 "member-not-authenticated",
                 ["address": .text(origin.address), "reason": .text(reason)])
-            return .refused(GrepvineFailure(.unauthenticated, reason))
+            return .refused(GrepvineError.notApplied(.unauthenticated, reason))
         }
         caller = node.openCaller(origin, session: caller.session)
         if let credentials = hello.credentials {
@@ -45,8 +45,7 @@ struct RPCAuthorization {
     /// Checks a request and limits a grep to the caller's keys. Returns the reason for a refusal.
     ///
     /// - Parameter clock: The timestamp in the request's frame.
-    mutating func authorize(_ request: inout Request, clock: UInt64, node: Node) -> GrepvineFailure?
-    {
+    mutating func authorize(_ request: inout Request, clock: UInt64, node: Node) -> GrepvineError? {
         if !caller.isUnrestricted, let failure = refusal(of: request, clock: clock, node: node) {
             return failure
         }
@@ -75,11 +74,13 @@ struct RPCAuthorization {
     /// Returns whether `authorize` would allow a get of the key, and has no rate limit to count.
     func mayGet(_ key: GrepvineKey) -> Bool {
         caller.isUnrestricted
-            || key.bytes.withUnsafeBytes { caller.fastPath.gettable.contains($0.bytes) }
+            || key.bytes.withUnsafeBytes {
+                caller.fastPath.gettable.contains(TagKey.authorizedName(of: $0).bytes)
+            }
     }
 
     private mutating func refusal(of request: Request, clock: UInt64, node: Node)
-        -> GrepvineFailure?
+        -> GrepvineError?
     {
         // These name a stream that the connection was allowed to open.
         if case .subscription(.next) = request { return nil }
@@ -106,7 +107,7 @@ struct RPCAuthorization {
             }
         }
         if case .grep(let query) = request, query.options.searchesAllOwners, !canListAll(query) {
-            return GrepvineFailure(
+            return GrepvineError.notApplied(
                 .permissionDenied,
                 "user \(caller.name) may not read all of the selected keys, so a complete listing"
                     + " is impossible; to select its own keys, use --prefix")
@@ -114,12 +115,12 @@ struct RPCAuthorization {
         if let prefix = request.searchedPrefix,
             caller.permissions.scope(for: .grep)?.excludes(prefix: prefix) == true
         {
-            return GrepvineFailure(
+            return GrepvineError.notApplied(
                 .permissionDenied,
                 "user \(caller.name) may not read any key with the prefix '\(GrepvineKey(prefix))'")
         }
         guard !node.context.trusts(timestamp) else { return nil }
-        return GrepvineFailure(
+        return GrepvineError.notApplied(
             .badRequest,
             "the client's clock is more than \(NodeContext.clientClockTolerance) ahead of this"
                 + " node's; nothing was written")
@@ -260,8 +261,9 @@ extension RPCAuthorization {
     private mutating func allowsRead(
         of key: UnsafeRawBufferPointer, _ id: UInt64, _ node: Node, _ output: inout IOBuffer
     ) -> Bool {
-        if caller.fastPath.allowsGet(key.bytes)
-            || node.authorize(&caller, Operation(.get, keys: [(Array(key), .read)])) == nil
+        let name = TagKey.authorizedName(of: key)
+        if caller.fastPath.allowsGet(name.bytes)
+            || node.authorize(&caller, Operation(.get, keys: [(Array(name), .read)])) == nil
         {
             return true
         }

@@ -11,7 +11,7 @@ struct RPCCommands {
     private var specs: [RESPCommandSpec] = []
 
     /// Throws `badRequest` unless each command is valid and needs no state of a connection.
-    init(_ commands: [[[UInt8]]], isTransaction: Bool, _ node: Node) throws(GrepvineFailure) {
+    init(_ commands: [[[UInt8]]], isTransaction: Bool, _ node: Node) throws(GrepvineError) {
         (self.commands, self.isTransaction) = (commands, isTransaction)
         guard isTransaction || commands.count == 1 else { throw Self.invalid("expected a command") }
         for command in commands {
@@ -32,8 +32,8 @@ struct RPCCommands {
         }
     }
 
-    private static func invalid(_ cause: String) -> GrepvineFailure {
-        GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)
+    private static func invalid(_ cause: String) -> GrepvineError {
+        GrepvineError(.badRequest, cause: cause, outcome: .notApplied)
     }
 
     /// A blocked command could take an element after its caller has been cancelled, because the

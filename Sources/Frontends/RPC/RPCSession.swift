@@ -359,7 +359,7 @@ package struct RPCSession {
         hasTurn = false
         pendingRequests += 1
         guard var request else {
-            let failure = GrepvineFailure(
+            let failure = GrepvineError.notApplied(
                 .badRequest, "cannot decode the request; nothing was executed")
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
@@ -368,7 +368,7 @@ package struct RPCSession {
             isSampled(header, node: node) ? beginSpan(of: request, header, node: node) : nil)
         defer { node.context.enter(outer) }
         var commands: RPCCommands?
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             if case .commands(let list, let isTransaction) = request {
                 commands = try RPCCommands(list, isTransaction: isTransaction, node)
             }
@@ -390,7 +390,7 @@ package struct RPCSession {
         // Advance the clock past the client's. If this write is a retry, a replica may hold the
         // first attempt, and the retry needs a higher timestamp.
         guard node.context.observe(header.clock) || !request.isWrite else {
-            let failure = GrepvineFailure(
+            let failure = GrepvineError.notApplied(
                 .badRequest,
                 "the client's clock is more than \(VersionClock.tolerance) ahead of this node's; "
                     + "nothing was written")
@@ -449,7 +449,7 @@ package struct RPCSession {
         var body = response.valueBytes > FrameHeader.maxFrameSize ? [] : response.encoded()
         if body.isEmpty || FrameHeader.size + body.count > FrameHeader.maxFrameSize {
             let cause = "the reply exceeds the limit of \(FrameHeader.maxFrameSize) bytes"
-            body = Response.failure(GrepvineFailure(.tooLarge, cause: cause, outcome: .unknown))
+            body = Response.failure(GrepvineError(.tooLarge, cause: cause, outcome: .unknown))
                 .encoded()
         }
         output.appendFrame(header, body: body)
@@ -535,7 +535,7 @@ extension Response {
         case .failure(let failure): failure.code.rawValue
         case .ingested(let result): result.failure?.code.rawValue
         case .atomic(.error(_, let code), _):
-            code == .wrongType ? GrepvineFailure.Code.wrongType.rawValue : "command-error"
+            code == .wrongType ? GrepvineError.Code.wrongType.rawValue : "command-error"
         default: nil
         }
     }

@@ -95,8 +95,7 @@ struct AdmissionGate: ~Copyable {
     }
 
     /// Ends the pending login with the node's response.
-    mutating func finishLogin(_ response: Response, node: Node) -> (GrepvineFailure?, HelloOptions?)
-    {
+    mutating func finishLogin(_ response: Response, node: Node) -> (GrepvineError?, HelloOptions?) {
         guard case .loggingIn(_, let hello) = identity else {
             invariantFailure("no login is pending")
         }

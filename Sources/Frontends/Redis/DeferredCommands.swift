@@ -71,7 +71,7 @@ struct DeferredCommands {
             responses = replies.map { .atomic($0, version) }
         // Any of the others may have been part of the commit.
         case .failure(let failure) where !failure.isDefinite:
-            let unknown = GrepvineFailure(failure.code, cause: failure.cause, outcome: .unknown)
+            let unknown = GrepvineError(failure.code, cause: failure.cause, outcome: .unknown)
             responses += Array(repeating: .failure(unknown), count: submitted - 1)
         default: break
         }

@@ -18,7 +18,7 @@ enum ErrorReply {
 
     /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients
     /// match on.
-    static func text(for failure: GrepvineFailure) -> String {
+    static func text(for failure: GrepvineError) -> String {
         let prefix =
             switch failure.code {
             case .unavailable, .timedOut, .stale, .notOwner: "NOREPLICAS"
@@ -31,16 +31,16 @@ enum ErrorReply {
         return "\(prefix) \(failure.message)"
     }
 
-    /// Returns the code under which the metrics count an error reply that has no `GrepvineFailure`. A
+    /// Returns the code under which the metrics count an error reply that has no `GrepvineError`. A
     /// script can choose any prefix, so unknown prefixes share a code.
     static func code(ofPrefix prefix: String) -> String {
         switch prefix {
-        case "NOREPLICAS": GrepvineFailure.Code.unavailable.rawValue
-        case "OOM": GrepvineFailure.Code.overloaded.rawValue
-        case "CLUSTERDOWN": GrepvineFailure.Code.notReady.rawValue
-        case "NOAUTH", "WRONGPASS": GrepvineFailure.Code.unauthenticated.rawValue
-        case "NOPERM": GrepvineFailure.Code.permissionDenied.rawValue
-        case "WRONGTYPE": GrepvineFailure.Code.wrongType.rawValue
+        case "NOREPLICAS": GrepvineError.Code.unavailable.rawValue
+        case "OOM": GrepvineError.Code.overloaded.rawValue
+        case "CLUSTERDOWN": GrepvineError.Code.notReady.rawValue
+        case "NOAUTH", "WRONGPASS": GrepvineError.Code.unauthenticated.rawValue
+        case "NOPERM": GrepvineError.Code.permissionDenied.rawValue
+        case "WRONGTYPE": GrepvineError.Code.wrongType.rawValue
         case "MOVED", "ASK": "moved"
         case "NOSCRIPT": "no-script"
         default: "command-error"

@@ -110,6 +110,6 @@ struct KeyCollector {
         }
     }
 
-    static let replyTooLarge = GrepvineFailure(
+    static let replyTooLarge = GrepvineError.notApplied(
         .tooLarge, "matching key names exceed the limit of \(maxBytes) bytes; use SCAN")
 }

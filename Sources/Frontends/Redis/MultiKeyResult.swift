@@ -7,7 +7,7 @@ struct MultiKeyResult {
     private(set) var existed = 0
     private(set) var failures = 0
     /// The first failure, if any.
-    private(set) var failure: GrepvineFailure?
+    private(set) var failure: GrepvineError?
     /// True if any key was written or may have been.
     private var mayHaveWritten = false
     /// True if the requests for the remaining keys were never sent.
@@ -44,7 +44,7 @@ struct MultiKeyResult {
         guard mayHaveWritten else { return ErrorReply.text(for: failure) }
         let count = "\(failures) of \(isAbandoned ? "the first " : "")\(parts) keys failed"
         return ErrorReply.text(
-            for: GrepvineFailure(
+            for: GrepvineError(
                 failure.code, cause: "\(count): \(failure.cause)", outcome: .partial))
     }
 }

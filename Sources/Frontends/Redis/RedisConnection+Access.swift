@@ -78,7 +78,7 @@ extension RedisConnection {
         {
             return reply(error: Self.wrongPassword, &output)
         }
-        var failure: GrepvineFailure?
+        var failure: GrepvineError?
         switch gate.logIn(credentials, hello: hello, nextRequest, node: node) {
         case .pending:
             queue.setBarrier(at: queue.nextNumber)
@@ -98,7 +98,7 @@ extension RedisConnection {
     }
 
     /// Applies the outcome of a login to the connection, and returns the encoded reply.
-    private func concludeLogin(_ failure: GrepvineFailure?, hello: HelloOptions?, node: Node)
+    private func concludeLogin(_ failure: GrepvineError?, hello: HelloOptions?, node: Node)
         -> [UInt8]
     {
         var text = IOBuffer()

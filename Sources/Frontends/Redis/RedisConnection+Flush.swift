@@ -64,7 +64,7 @@ extension RedisConnection {
             flush.batchSize = flush.deletingCount / 2
         case .failure(let failure):
             let isPartial = flush.hasDeleted || flush.deletingCount > 0 && !failure.isDefinite
-            let outcome: GrepvineFailure.Outcome = isPartial ? .partial : .notApplied
+            let outcome: GrepvineError.Outcome = isPartial ? .partial : .notApplied
             return finish(flush, .failure(failure.with(outcome)), node: node)
         default: return finish(flush, response, node: node)
         }

@@ -932,7 +932,7 @@ extension RedisConnection {
 
     /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
     /// happens just after a collection was split into chunks. Returns true if it retried.
-    private func retryIfChunked(of entry: GrepvineEntry, _ number: UInt64, node: Node) -> Bool {
+    private func retryIfChunked(of entry: StoredEntry, _ number: UInt64, node: Node) -> Bool {
         var retry: Request?
         if case .readCommand(let atomicCommand, let key) = queue.waiting(number)?.format {
             var value: StoredValue? = StoredValue(entry)

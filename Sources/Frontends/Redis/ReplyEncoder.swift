@@ -216,11 +216,11 @@ struct FetchedValue {
         (bytes, contentType, recordExpiry) = (record.value, record.contentType, record.expiry)
     }
 
-    private init(_ bytes: UnsafeRawBufferPointer, of entry: GrepvineEntry) {
+    private init(_ bytes: UnsafeRawBufferPointer, of entry: StoredEntry) {
         (self.bytes, contentType, recordExpiry) = (bytes, entry.contentType, entry.expiry)
     }
 
-    static func with(_ entry: GrepvineEntry?, _ body: (FetchedValue?) -> Void) {
+    static func with(_ entry: StoredEntry?, _ body: (FetchedValue?) -> Void) {
         guard let entry else { return body(nil) }
         entry.value.withUnsafeBytes { body(FetchedValue($0, of: entry)) }
     }

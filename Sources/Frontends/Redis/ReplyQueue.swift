@@ -226,7 +226,7 @@ struct ReplyQueue {
         let size = record.valueLength
         guard records.count + record.size <= Self.maxRecordBytes else {
             return receive(
-                .response(.entry(GrepvineEntry(record, mayBeStale: false))), size: size, number)
+                .response(.entry(StoredEntry(record, mayBeStale: false))), size: size, number)
         }
         guard receive(.fetched(offset: Int32(records.count)), size: size, number) else {
             return false
@@ -319,7 +319,7 @@ struct ReplyQueue {
     /// - Parameter total: The number of the command's keys, unless these parts are its last.
     /// - Returns: The failure of a key, if a part of the reply has already been written.
     mutating func combine(_ count: Int, of total: Int?, into output: inout IOBuffer)
-        -> GrepvineFailure?
+        -> GrepvineError?
     {
         let hasSentHeader = combined.parts > 0 && combined.failure == nil
         for index in head..<head + count { combined.add(parts[index].result) }

@@ -30,7 +30,7 @@ package struct MembershipUpdate: Hashable, Sendable {
     }
 
     private static let metadataFlag: UInt8 = 0x80
-    private static let livenesses: [GrepvineMember.Liveness] = [.alive, .suspect, .dead, .left]
+    private static let livenesses: [MemberStatus.Liveness] = [.alive, .suspect, .dead, .left]
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(state.liveness.rank | (versionedMetadata == nil ? 0 : Self.metadataFlag))

@@ -62,7 +62,7 @@ package struct MemberSnapshot: Hashable, Sendable {
     package var address: GrepvineAddress
     package var bootEpoch: UInt64
     package var incarnation: UInt64
-    package var liveness: GrepvineMember.Liveness
+    package var liveness: MemberStatus.Liveness
     /// When this node last saw the member's liveness change.
     package var since: Instant
     package var metadata: MemberMetadata

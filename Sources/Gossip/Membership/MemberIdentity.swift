@@ -18,9 +18,9 @@ package struct MemberState: Hashable, Comparable, Sendable {
     package var bootEpoch: UInt64
     /// The SWIM incarnation number. Only the member itself increments it.
     package var incarnation: UInt64
-    package var liveness: GrepvineMember.Liveness
+    package var liveness: MemberStatus.Liveness
 
-    package init(bootEpoch: UInt64, incarnation: UInt64, liveness: GrepvineMember.Liveness) {
+    package init(bootEpoch: UInt64, incarnation: UInt64, liveness: MemberStatus.Liveness) {
         self.bootEpoch = bootEpoch
         self.incarnation = incarnation
         self.liveness = liveness
@@ -47,7 +47,7 @@ extension NodeID {
     }
 }
 
-extension GrepvineMember.Liveness {
+extension MemberStatus.Liveness {
     /// The precedence of this liveness at equal incarnations, which is also its wire encoding.
     package var rank: UInt8 {
         switch self {

@@ -30,7 +30,7 @@ struct MemberRecord: Sendable {
         self.retry = retry
     }
 
-    var liveness: GrepvineMember.Liveness { state.liveness }
+    var liveness: MemberStatus.Liveness { state.liveness }
 
     /// The member's contribution to the table digest. Dead and departed members contribute 0, so a
     /// node that has removed them agrees with one that still lists them.
@@ -100,7 +100,7 @@ extension MemberRecord {
     }
 
     private static func event(
-        from old: GrepvineMember.Liveness, to new: GrepvineMember.Liveness, _ isNewBoot: Bool
+        from old: MemberStatus.Liveness, to new: MemberStatus.Liveness, _ isNewBoot: Bool
     ) -> MemberEvent.Kind? {
         switch new {
         case .alive: isNewBoot ? .restarted : old == .alive ? nil : .recovered
@@ -134,7 +134,7 @@ struct MemberTable: Sendable {
 
     subscript(id: NodeID) -> MemberRecord? { index(of: id).map { peers[$0] } }
 
-    func liveness(of id: NodeID) -> GrepvineMember.Liveness? {
+    func liveness(of id: NodeID) -> MemberStatus.Liveness? {
         index(of: id).map { peers[$0].liveness }
     }
 
@@ -175,7 +175,7 @@ struct MemberTable: Sendable {
     }
 
     private mutating func count(
-        _ contribution: UInt64, _ liveness: GrepvineMember.Liveness, _ sign: Int
+        _ contribution: UInt64, _ liveness: MemberStatus.Liveness, _ sign: Int
     ) {
         digest = sign > 0 ? digest &+ contribution : digest &- contribution
         if liveness.isLive { liveCount += sign }

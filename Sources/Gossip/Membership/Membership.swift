@@ -782,7 +782,7 @@ package struct Membership: Sendable {
     }
 
     private mutating func handleLivenessChange(
-        _ index: Int, changedFrom old: GrepvineMember.Liveness, now: Instant
+        _ index: Int, changedFrom old: MemberStatus.Liveness, now: Instant
     ) {
         let peer = table.peers[index]
         guard peer.liveness != old else { return }

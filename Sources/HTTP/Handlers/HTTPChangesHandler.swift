@@ -95,7 +95,8 @@ struct HTTPChangesHandler: HTTPHandler {
 
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {
         guard !encoder.isWithinRecord else { return }
-        let failure = GrepvineFailure(GrepvineFailure.Code(rawValue: problem.code), problem.detail)
+        let failure = GrepvineError.notApplied(
+            GrepvineError.Code(rawValue: problem.code), problem.detail)
         call.write(GrepJSONLinesEncoder.failure(failure), &output)
         call.endStream(&output)
     }

@@ -159,7 +159,7 @@ struct HTTPIngestHandler: HTTPHandler {
         guard isHolding else { return }
         let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
         let size = splitter.heldBytes + count * template.prefix.count
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             isHolding = try node.ingest.mustHold(
                 size: size, count: count, reserved: call.bodyBytes, isStream: isStream,
                 node.context, node.replica)

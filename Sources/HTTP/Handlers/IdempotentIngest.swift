@@ -28,7 +28,7 @@ struct IdempotentIngest {
     private static let blockSize = 64 << 10
     /// The number of times that a record may vanish between a failed write and the read after it.
     private static let maxClaims = 3
-    private static let contention = GrepvineFailure(
+    private static let contention = GrepvineError.notApplied(
         .conflict, "another request with this Idempotency-Key is in progress")
 
     /// The hash of the user's name and the key, which names the record.
@@ -37,7 +37,7 @@ struct IdempotentIngest {
     private var phase = Phase.receiving
     private var claims = 0
     /// The failure with which a full cluster has refused the record.
-    private var refusal: GrepvineFailure?
+    private var refusal: GrepvineError?
     private var blocks: [[UInt8]] = []
     private var partialBlock: [UInt8] = []
     private(set) var heldBytes = 0
@@ -113,7 +113,7 @@ struct IdempotentIngest {
         return nil
     }
 
-    private mutating func adopt(_ entry: GrepvineEntry?, _ call: inout HTTPCall, _ node: Node)
+    private mutating func adopt(_ entry: StoredEntry?, _ call: inout HTTPCall, _ node: Node)
         throws(HTTPProblem) -> (result: IngestResult, isRepeated: Bool)?
     {
         guard let entry else {

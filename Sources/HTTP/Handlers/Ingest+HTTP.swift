@@ -45,7 +45,7 @@ extension IngestResult {
 extension HTTPProblem {
     /// Returns the problem for a failure that may not recur. Its status is 503 whatever the code,
     /// because that is the one status after which all log shippers keep their data.
-    static func retryLater(_ failure: GrepvineFailure) -> HTTPProblem {
+    static func retryLater(_ failure: GrepvineError) -> HTTPProblem {
         HTTPProblem(
             503, failure.code.rawValue,
             "\(failure.cause); repeat the request",

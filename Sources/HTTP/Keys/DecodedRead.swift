@@ -8,16 +8,16 @@ struct DecodedRead: Sendable {
     enum Step {
         case send(Request)
         /// The driver passes back `Entry.decodingResponse`, which it computes off the event loop.
-        case decode(GrepvineEntry)
+        case decode(StoredEntry)
         /// The entry with its decoded text; nil if the key does not exist.
-        case finish(GrepvineEntry?)
+        case finish(StoredEntry?)
     }
 
     private enum Stage {
         case reading
         /// The root is nil until the node has read the current one.
-        case reassembling(root: GrepvineEntry?)
-        case decoding(GrepvineEntry)
+        case reassembling(root: StoredEntry?)
+        case decoding(StoredEntry)
     }
 
     private let key: GrepvineKey
@@ -33,7 +33,7 @@ struct DecodedRead: Sendable {
 
     init(_ key: GrepvineKey) { self.key = key }
 
-    mutating func receive(_ response: Response) throws(GrepvineFailure) -> Step {
+    mutating func receive(_ response: Response) throws(GrepvineError) -> Step {
         switch (stage, response) {
         case (.reading, .entry(let found)):
             guard let entry = found, Self.mayNeedDecoding(entry) else { return .finish(found) }
@@ -41,28 +41,28 @@ struct DecodedRead: Sendable {
         case (.reassembling(let root), .atomic(let reply, _)): return try addPage(reply, of: root)
         case (.decoding(var entry), .atomic(.array(let fields), _)) where fields.count == 2:
             guard case .bytes(let text) = fields[0], case .integer(let bits) = fields[1] else {
-                throw GrepvineFailure(unexpected: response)
+                throw GrepvineError(unexpected: response)
             }
             (entry.value, encodings) = (text, GrepEncodings(rawValue: UInt32(bits)))
             let hasNoText = encodings.isSubset(of: .unreadable) && !entry.contentType.isCollection
             guard encodings.isUnreadable, hasNoText || text.isEmpty else { return .finish(entry) }
             throw Self.unreadable(
                 "the value cannot be decoded (\(encodings)); set decode to false for its bytes")
-        default: throw GrepvineFailure(unexpected: response)
+        default: throw GrepvineError(unexpected: response)
         }
     }
 
-    private static func mayNeedDecoding(_ entry: GrepvineEntry) -> Bool {
+    private static func mayNeedDecoding(_ entry: StoredEntry) -> Bool {
         entry.contentType.isCollection || entry.value.count > maxProbedBytes
             || entry.value.withUnsafeBytes { ValueForms(of: $0) == .encoded }
     }
 
-    private mutating func decode(_ entry: GrepvineEntry) -> Step {
+    private mutating func decode(_ entry: StoredEntry) -> Step {
         stage = .decoding(entry)
         return .decode(entry)
     }
 
-    private mutating func readPage(of root: GrepvineEntry?, at cursor: Int) -> Step {
+    private mutating func readPage(of root: StoredEntry?, at cursor: Int) -> Step {
         stage = .reassembling(root: root)
         let read = CollectionPageRequest(
             root: root.map { CollectionPageRequest.Root($0.contentType, $0.value) }, cursor: cursor,
@@ -70,12 +70,12 @@ struct DecodedRead: Sendable {
         return .send(.atomic(key, read.command))
     }
 
-    private mutating func addPage(_ reply: CommandReply, of root: GrepvineEntry?)
-        throws(GrepvineFailure) -> Step
+    private mutating func addPage(_ reply: CommandReply, of root: StoredEntry?)
+        throws(GrepvineError) -> Step
     {
         if reply == CollectionPage.staleRoot {
             guard restarts < Self.maxRestarts else {
-                throw GrepvineFailure(
+                throw GrepvineError.notApplied(
                     .conflict, "the collection changed during each attempt to read it")
             }
             (pages, restarts) = ([], restarts + 1)
@@ -94,14 +94,14 @@ struct DecodedRead: Sendable {
         return decode(entry)
     }
 
-    static let unreadableCode = GrepvineFailure.Code(rawValue: "unreadable")
+    static let unreadableCode = GrepvineError.Code(rawValue: "unreadable")
 
-    private static func unreadable(_ message: String) -> GrepvineFailure {
-        GrepvineFailure(unreadableCode, message)
+    private static func unreadable(_ message: String) -> GrepvineError {
+        GrepvineError.notApplied(unreadableCode, message)
     }
 }
 
-extension GrepvineEntry {
+extension StoredEntry {
     /// Returns the decoded text and its encodings, for `DecodedRead`. This can take a tenth of a
     /// second, so the event loop must not call it.
     package func decodingResponse(at time: GrepvineTime) -> Response {

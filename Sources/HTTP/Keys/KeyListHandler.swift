@@ -84,6 +84,6 @@ struct KeyListHandler: HTTPHandler {
         let text =
             "\(summary.missingPartitions) of \(Partition.count) partitions could not be listed"
             + " (\(summary.reasonNames.joined(separator: ", "))); repeat the request"
-        return HTTPProblem(GrepvineFailure(.unavailable, text))
+        return HTTPProblem(GrepvineError.notApplied(.unavailable, text))
     }
 }

@@ -28,10 +28,10 @@ struct KeyListing {
     init(
         prefix: [UInt8], delimiters: [[UInt8]] = [], limit: Int, cursor: String? = nil,
         maxBytes: Int = 1 << 20, entryOverhead: Int = 0
-    ) throws(GrepvineFailure) {
+    ) throws(GrepvineError) {
         let position = cursor.flatMap(KeyListingPage.Position.init(cursor:))
         guard cursor == nil || position?.name.starts(with: prefix) == true else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .badCursor, "the cursor is corrupt or belongs to a listing of another prefix")
         }
         query = .listingKeys(withPrefix: prefix)

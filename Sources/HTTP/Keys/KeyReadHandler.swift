@@ -57,7 +57,7 @@ struct KeyReadHandler: HTTPHandler {
         }
         guard decoding == nil || call.reservePages(after: response, node) else { return }
         let step: DecodedRead.Step?
-        do throws(GrepvineFailure) { step = try decoding?.receive(response) } catch {
+        do throws(GrepvineError) { step = try decoding?.receive(response) } catch {
             throw HTTPProblem(error)
         }
         switch step {
@@ -71,7 +71,7 @@ struct KeyReadHandler: HTTPHandler {
     }
 
     private mutating func respond(
-        with entry: GrepvineEntry?, _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
+        with entry: StoredEntry?, _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         // A cache may keep the response, but must validate it before each use.
         var headers = [HTTPHeader("cache-control", "private, no-cache")]
@@ -111,7 +111,7 @@ struct KeyReadHandler: HTTPHandler {
 
     /// Responds with the requested lines of the value, or with a byte range of those.
     private func send(
-        _ entry: GrepvineEntry, _ headers: [HTTPHeader], _ call: inout HTTPCall,
+        _ entry: StoredEntry, _ headers: [HTTPHeader], _ call: inout HTTPCall,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var (headers, body, type) = (headers, entry.value[...], entry.contentType)

@@ -70,7 +70,7 @@ struct KeyWriteHandler: HTTPHandler {
         call.submit(.get(key, .quorum), node)
     }
 
-    private mutating func write(over old: GrepvineEntry?, _ call: inout HTTPCall, _ node: Node)
+    private mutating func write(over old: StoredEntry?, _ call: inout HTTPCall, _ node: Node)
         throws(HTTPProblem)
     {
         // The node may have joined the cluster, and received its rules, since the request began.
@@ -102,7 +102,7 @@ struct KeyWriteHandler: HTTPHandler {
         if isReading {
             isReading = false
             guard case .entry(let old) = response else {
-                throw HTTPProblem(GrepvineFailure(unexpected: response).with(.notApplied))
+                throw HTTPProblem(GrepvineError(unexpected: response).with(.notApplied))
             }
             guard request.precondition.holds(for: old?.version, hasValue: old != nil) else {
                 throw unmetPrecondition(node)

@@ -7,7 +7,7 @@ import GrepvineTransport
 /// The evaluation of `GET ?path=` on a value that has been read.
 struct PathRead: Sendable {
     let path: JSONQuery
-    let entry: GrepvineEntry
+    let entry: StoredEntry
     let headers: [HTTPHeader]
 
     /// Whether the event loop may call `evaluate`, which otherwise can take a second.
@@ -17,7 +17,7 @@ struct PathRead: Sendable {
     func evaluate() -> Response {
         guard entry.value.count <= Record.maxValueSize else {
             let message = "a path applies to at most \(Record.maxValueSize) decoded bytes"
-            return .failure(GrepvineFailure(.tooLarge, message))
+            return .failure(GrepvineError.notApplied(.tooLarge, message))
         }
         do throws(SchemaViolation) {
             let values = try path.select(from: entry.value)
@@ -30,12 +30,12 @@ struct PathRead: Sendable {
         } catch {
             return error.kind == .invalidJSON
                 ? .atomic(.error(error.reason), entry.version)
-                : .failure(GrepvineFailure(.tooLarge, error.reason))
+                : .failure(GrepvineError.notApplied(.tooLarge, error.reason))
         }
     }
 
     /// Returns the entry with the result of `evaluate` as its value.
-    func selection(from response: Response) throws(HTTPProblem) -> GrepvineEntry {
+    func selection(from response: Response) throws(HTTPProblem) -> StoredEntry {
         switch response {
         case .atomic(.bytes(let json), _):
             var selection = entry

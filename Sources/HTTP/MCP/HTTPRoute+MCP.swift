@@ -75,8 +75,8 @@ struct HTTPMCPHandler: HTTPHandler {
             do {
                 call.submit(try Self.authorized(request, &call, node), node)
             } catch {
-                let failure = GrepvineFailure(
-                    GrepvineFailure.Code(rawValue: error.code), error.detail)
+                let failure = GrepvineError.notApplied(
+                    GrepvineError.Code(rawValue: error.code), error.detail)
                 deliver(.failure(failure), call.lastNumber, &call, node, &output)
             }
         case .reply(let reply):

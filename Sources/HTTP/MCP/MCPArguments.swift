@@ -65,7 +65,7 @@ struct MCPParameter: Sendable {
         return (isRequired ? type : type.orNull).described(description)
     }
 
-    fileprivate func check(_ value: JSONValue) throws(GrepvineFailure) {
+    fileprivate func check(_ value: JSONValue) throws(GrepvineError) {
         let expected: String
         switch kind {
         case .text:
@@ -94,7 +94,7 @@ struct MCPParameter: Sendable {
 struct MCPArguments {
     let values: JSONValue
 
-    init(_ values: JSONValue, _ parameters: [MCPParameter]) throws(GrepvineFailure) {
+    init(_ values: JSONValue, _ parameters: [MCPParameter]) throws(GrepvineError) {
         guard case .object(let members) = values else {
             throw .badArgument("the arguments must be an object, got \(values.kind)")
         }
@@ -126,7 +126,7 @@ struct MCPArguments {
     var cursor: String? { text("cursor").flatMap { $0.isEmpty ? nil : $0 } }
 
     /// Returns a key or a part of one, decoded as `MCPKeyText`; empty if the argument is absent.
-    func keyBytes(_ name: String) throws(GrepvineFailure) -> [UInt8] {
+    func keyBytes(_ name: String) throws(GrepvineError) -> [UInt8] {
         guard let bytes = MCPKeyText.decoded(text(name) ?? "") else {
             throw .badArgument("\(name) begins with \(MCPKeyText.marker), but is not valid Base64")
         }
@@ -139,7 +139,7 @@ struct MCPArguments {
 
     /// Returns the grep of the arguments that `MCPParameter.grep` declares for these roles.
     /// Agents send false or an empty string for an argument that they do not need.
-    func grep(_ roles: [GrepOption.Role], defaultPattern: String? = "") throws(GrepvineFailure)
+    func grep(_ roles: [GrepOption.Role], defaultPattern: String? = "") throws(GrepvineError)
         -> GrepRequestBuilder
     {
         do throws(GrepOptionError) {
@@ -157,13 +157,13 @@ struct MCPArguments {
         }
     }
 
-    func key() throws(GrepvineFailure) -> GrepvineKey {
+    func key() throws(GrepvineError) -> GrepvineKey {
         let bytes = try keyBytes("key")
         if let reason = GrepvineKey.validationError(bytes) { throw .badArgument(reason) }
         return GrepvineKey(bytes)
     }
 
-    func version() throws(GrepvineFailure) -> GrepvineVersion? {
+    func version() throws(GrepvineError) -> GrepvineVersion? {
         guard let text = text("version") else { return nil }
         guard let version = GrepvineVersion(text) else {
             throw .badArgument("version must be the version in an earlier result")

@@ -8,7 +8,7 @@ package struct MCPCall: Sendable {
     package enum Step: Sendable {
         case send(Request)
         /// The driver passes back `Entry.decodingResponse`.
-        case decode(GrepvineEntry)
+        case decode(StoredEntry)
         case reply(MCPReply)
     }
 
@@ -16,7 +16,7 @@ package struct MCPCall: Sendable {
     let tool: MCPTool
     /// The way in which the call has ended; nil until then.
     private(set) var outcome: MCPMetrics.Outcome?
-    private let initial: Result<any MCPToolRun, GrepvineFailure>
+    private let initial: Result<any MCPToolRun, GrepvineError>
     private var run: (any MCPToolRun)?
     private var startedAt: Instant?
     private var restarts = 0
@@ -27,7 +27,7 @@ package struct MCPCall: Sendable {
 
     init(_ id: JSONValue, _ tool: MCPTool, _ arguments: JSONValue, allowsWrites: Bool) {
         (self.id, self.tool) = (id, tool)
-        initial = Result { () throws(GrepvineFailure) in
+        initial = Result { () throws(GrepvineError) in
             guard allowsWrites || tool.isReadOnly else { throw Self.readOnly }
             return try tool.makeRun(MCPArguments(arguments, tool.parameters))
         }
@@ -67,7 +67,7 @@ package struct MCPCall: Sendable {
 
     /// Ends the call with a result that has `isError` set. That result has no structured content,
     /// because it would not fit the output schema.
-    package mutating func fail(_ failure: GrepvineFailure) -> MCPReply {
+    package mutating func fail(_ failure: GrepvineError) -> MCPReply {
         outcome = .error
         return reply(failure.description, structured: nil)
     }
@@ -99,7 +99,7 @@ package struct MCPCall: Sendable {
         }
     }
 
-    private static let readOnly = GrepvineFailure(
+    private static let readOnly = GrepvineError(
         .notEnabled,
         cause: "this server is read-only: start `grepvine mcp` with --write, or the node with"
             + " --mcp-write",

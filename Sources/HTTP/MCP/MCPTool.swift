@@ -11,7 +11,7 @@ struct MCPTool: Sendable {
     /// The schema of the structured result. An object in it must name all of its members or none,
     /// because some clients drop the others.
     let output: OpenAPISchema
-    let makeRun: @Sendable (MCPArguments) throws(GrepvineFailure) -> any MCPToolRun
+    let makeRun: @Sendable (MCPArguments) throws(GrepvineError) -> any MCPToolRun
 
     static let table: [MCPTool] = [.grep, .list, .read, .changes, .write, .edit, .delete]
 
@@ -43,17 +43,17 @@ protocol MCPToolRun: Sendable {
 
     /// Takes the response to the latest request, `elapsed` after the call began. A thrown failure
     /// becomes the result.
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
 }
 
 enum MCPToolStep {
     case send(Request)
-    case decode(GrepvineEntry)
+    case decode(StoredEntry)
     case finish(MCPResult)
 }
 
-extension GrepvineFailure {
+extension GrepvineError {
     /// Returns the failure in a response, or one for a response of a type that was not asked for.
     init(unexpected response: Response) {
         guard case .failure(let failure) = response else {
@@ -64,16 +64,16 @@ extension GrepvineFailure {
         self = failure
     }
 
-    static func badArgument(_ message: String) -> GrepvineFailure {
-        GrepvineFailure(.badRequest, message)
+    static func badArgument(_ message: String) -> GrepvineError {
+        GrepvineError.notApplied(.badRequest, message)
     }
 
-    static func notFound(_ key: GrepvineKey) -> GrepvineFailure {
-        GrepvineFailure(
+    static func notFound(_ key: GrepvineKey) -> GrepvineError {
+        GrepvineError.notApplied(
             Code(rawValue: "not-found"), "the key \(MCPKeyText.excerpt(key)) does not exist")
     }
 
-    static func preconditionFailed(_ message: String) -> GrepvineFailure {
-        GrepvineFailure(Code(rawValue: "precondition-failed"), message)
+    static func preconditionFailed(_ message: String) -> GrepvineError {
+        GrepvineError.notApplied(Code(rawValue: "precondition-failed"), message)
     }
 }

@@ -73,7 +73,7 @@ private struct StatisticsHandler: HTTPHandler {
         }
         let headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
         let prefix = try call.keyPrefix()
-        let json = isTop ? GrepvineTop(statistics, prefix: prefix).json : statistics.json
+        let json = isTop ? TopKeys(statistics, prefix: prefix).json : statistics.json
         call.respond(200, headers: headers, body: Array(json.utf8), &output)
     }
 }

@@ -55,7 +55,7 @@ extension GrepCoordinator {
     ) {
         guard let topology = context.topology else { return }
         var (query, start) = (query, GrepPosition?.none)
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             try query.checkLimits()
             try checkConcurrency(query.restriction)
             // Whether a required version is met would reveal the version of a key out of scope.
@@ -73,7 +73,7 @@ extension GrepCoordinator {
             if let field = query.timeField { _ = try JSONExtractor.all(timeField: field) }
         } catch {
             return context.reply(
-                .failure(GrepvineFailure(.badPattern, error.description)), to: request)
+                .failure(GrepvineError.notApplied(.badPattern, error.description)), to: request)
         }
         guard clientStreamCount < context.limits.maxConcurrentGreps else {
             context.metrics.overloaded += 1
@@ -81,7 +81,7 @@ extension GrepCoordinator {
                 "too many concurrent greps on this node, the limit is"
                 + " \(context.limits.maxConcurrentGreps) (grep-max-concurrent); nothing was"
                 + " searched"
-            return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: request)
+            return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: request)
         }
         context.metrics.grep.greps += 1
         if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
@@ -119,11 +119,11 @@ extension GrepCoordinator {
     }
 
     /// Throws if this node already coordinates as many greps for the user as the user may have.
-    private func checkConcurrency(_ restriction: GrepRestriction?) throws(GrepvineFailure) {
+    private func checkConcurrency(_ restriction: GrepRestriction?) throws(GrepvineError) {
         guard let restriction, let limit = restriction.maxConcurrent,
             streams.values.count(where: { $0.query.restriction?.user == restriction.user }) >= limit
         else { return }
-        throw GrepvineFailure(
+        throw GrepvineError.notApplied(
             .rateLimited,
             "too many concurrent greps of user \(restriction.user) on this node, the limit is"
                 + " \(limit); nothing was searched")
@@ -139,7 +139,8 @@ extension GrepCoordinator {
     ) {
         guard let stream = stream(id, of: request.session) else {
             let text = "grep stream \(id.number) has ended or was not opened on this connection"
-            return context.reply(.failure(GrepvineFailure(.unknownStream, text)), to: request)
+            return context.reply(
+                .failure(GrepvineError.notApplied(.unknownStream, text)), to: request)
         }
         if let replaced = stream.pendingRequest {
             context.reply(.hits(GrepBatch(stream: id.number, hits: [])), to: replaced)
@@ -206,7 +207,7 @@ extension GrepCoordinator {
         }
         context.metrics.overloaded += 1
         return .failure(
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .overloaded,
                 "all replicas have reached their limit of concurrent searches"
                     + " (grep-max-concurrent); nothing was searched"))
@@ -950,7 +951,7 @@ extension GrepCoordinator {
 
 extension SearchState {
     /// The `error.type` of a search that ends in this state; nil if it has not failed.
-    var errorType: GrepvineFailure.Code? {
+    var errorType: GrepvineError.Code? {
         switch self {
         case .timedOut: .timedOut
         case .unavailable: .unavailable

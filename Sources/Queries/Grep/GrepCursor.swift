@@ -36,7 +36,7 @@ package struct GrepCursor: Equatable {
     }
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
-    init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(GrepvineFailure) {
+    init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(GrepvineError) {
         guard text.utf8.count <= GrepQuery.maxCursorLength,
             let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
@@ -76,10 +76,10 @@ package struct GrepCursor: Equatable {
         CursorSeal("grepvine grep cursor", cluster: cluster)
     }
 
-    static let invalid = GrepvineFailure(
+    static let invalid = GrepvineError.notApplied(
         .badCursor,
         "cursor is corrupt or was issued by another cluster; restart the query without it")
-    static let queryMismatch = GrepvineFailure(
+    static let queryMismatch = GrepvineError.notApplied(
         .badCursor,
         "cursor belongs to another query; only the limit, byte budgets and timeout may"
             + " change between pages")
@@ -87,7 +87,7 @@ package struct GrepCursor: Equatable {
 
 extension GrepQuery {
     /// Makes the time bounds absolute, and removes the cursor. Returns the cursor's position.
-    mutating func resolve(at now: GrepvineTime, cluster: NodeID) throws(GrepvineFailure)
+    mutating func resolve(at now: GrepvineTime, cluster: NodeID) throws(GrepvineError)
         -> GrepPosition?
     {
         filter.resolveAges(at: now)

@@ -37,7 +37,7 @@ package struct FlushCoordinator {
     package init() {}
 
     /// The reply to a flush of one database that would also delete keys of another.
-    package static let refusal = GrepvineFailure(
+    package static let refusal = GrepvineError.notApplied(
         .conflict, "another database has keys; nothing was deleted")
 
     /// - Parameter onlyDatabase: If set, the flush fails with `refusal` unless all keys are in this
@@ -54,7 +54,8 @@ package struct FlushCoordinator {
         guard coversAllQuorums(reachable, context) else {
             let text =
                 "a majority of replicas is unreachable for some keys; nothing was deleted"
-            return context.reply(.failure(GrepvineFailure(.unavailable, text)), to: request)
+            return context.reply(
+                .failure(GrepvineError.notApplied(.unavailable, text)), to: request)
         }
         let flushID = context.nextID()
         pending[flushID] = PendingFlush(
@@ -216,9 +217,9 @@ package struct FlushCoordinator {
         pending[flushID] = nil
         replica.flushSuspensions.set(isActive: false, flushID, of: context.id, context)
         let names = flush.waiting.sorted().map { context.name(of: $0) }.joined(separator: ", ")
-        let outcome: GrepvineFailure.Outcome = flush.limit == nil ? .notApplied : .partial
+        let outcome: GrepvineError.Outcome = flush.limit == nil ? .notApplied : .partial
         let cause = names.isEmpty ? "too few owners replied" : "no reply from \(names)"
-        let failure = GrepvineFailure(.timedOut, cause: cause, outcome: outcome)
+        let failure = GrepvineError(.timedOut, cause: cause, outcome: outcome)
         context.reply(.failure(failure), to: flush.request)
     }
 

@@ -190,7 +190,7 @@ extension KeyspaceQueryCoordinator {
             let names = waiting.map { $0.isDeferred ? "a topology" : context.name(of: $0.owner) }
             let text =
                 "timed out waiting for \(names.joined(separator: ", ")) to count or list keys"
-            context.reply(.failure(GrepvineFailure(.timedOut, text)), to: request)
+            context.reply(.failure(GrepvineError.notApplied(.timedOut, text)), to: request)
         case .count(let count): context.perform(.keys(KeyspaceQueryResult(count: count), request))
         case .page(let page):
             if let partition = query.fanOut.uncovered.elements.first { page.end(before: partition) }
@@ -205,7 +205,8 @@ extension KeyspaceQueryCoordinator {
     ) {
         guard case .page(let page) = query.work, page.request.isAtQuorum else {
             let text = "partition \(partition) has no reachable replica; try again later"
-            return context.reply(.failure(GrepvineFailure(.unavailable, text)), to: query.request)
+            return context.reply(
+                .failure(GrepvineError.notApplied(.unavailable, text)), to: query.request)
         }
         // An owner declines its whole share if one partition is recovering. After a removal, that
         // can apply to all owners although every partition has a quorum.
@@ -215,7 +216,7 @@ extension KeyspaceQueryCoordinator {
             return listAtQuorum(smaller, query.request, until: query.deadline, context, replica)
         }
         let cause = "too few replicas of partition \(partition) can list its keys"
-        let failure = GrepvineFailure(.unavailable, cause: cause, outcome: .notApplied)
+        let failure = GrepvineError(.unavailable, cause: cause, outcome: .notApplied)
         context.reply(.failure(failure), to: query.request)
     }
 }
@@ -326,7 +327,8 @@ extension KeyspaceQueryCoordinator {
             if number == 0 {
                 context.perform(.keys(KeyspaceQueryResult(), request))
             } else {
-                context.reply(.failure(GrepvineFailure(.badCursor, "invalid cursor")), to: request)
+                context.reply(
+                    .failure(GrepvineError.notApplied(.badCursor, "invalid cursor")), to: request)
             }
             return nil
         }
@@ -337,7 +339,7 @@ extension KeyspaceQueryCoordinator {
             let text =
                 "cursor \(number) was issued by another node; in cluster mode, continue the"
                 + " scan on that node or restart it with cursor 0"
-            context.reply(.failure(GrepvineFailure(.badCursor, text)), to: request)
+            context.reply(.failure(GrepvineError.notApplied(.badCursor, text)), to: request)
             return nil
         }
         return KeyPage(scan, from: start)
@@ -460,12 +462,12 @@ extension KeyspaceQueryCoordinator {
         start(pending, on: query.includesSizes ? Partition.all : [], context, replica)
     }
 
-    private func refusal(of query: StatisticsQuery) -> GrepvineFailure? {
+    private func refusal(of query: StatisticsQuery) -> GrepvineError? {
         if let restriction = query.restriction, let limit = restriction.maxConcurrent,
             count(where: { $0.statistics?.restriction?.user == restriction.user })
                 >= limit
         {
-            return GrepvineFailure(
+            return GrepvineError.notApplied(
                 .rateLimited,
                 "too many concurrent requests for statistics of user \(restriction.user) on this"
                     + " node, the limit is \(limit)")
@@ -473,7 +475,7 @@ extension KeyspaceQueryCoordinator {
         guard count(where: { $0.statistics != nil }) >= Self.maxConcurrentStatistics else {
             return nil
         }
-        return GrepvineFailure(
+        return GrepvineError.notApplied(
             .overloaded,
             "too many concurrent requests for statistics on this node, the limit is"
                 + " \(Self.maxConcurrentStatistics)")

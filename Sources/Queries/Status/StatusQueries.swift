@@ -17,9 +17,9 @@ package struct StatusQueries {
 
     package mutating func ask(
         _ member: NodeID, for report: Report, _ request: RequestID, _ context: NodeContext
-    ) throws(GrepvineFailure) {
+    ) throws(GrepvineError) {
         guard pending.count < Self.maxPending else {
-            throw GrepvineFailure(.overloaded, "too many status requests are in progress")
+            throw GrepvineError.notApplied(.overloaded, "too many status requests are in progress")
         }
         let id = context.nextID()
         guard context.send(StatusQueryMessage(report: report), id, to: member) else {
@@ -37,12 +37,13 @@ package struct StatusQueries {
     }
 
     private static func disconnected(_ node: String) -> Response {
-        .failure(GrepvineFailure(.unavailable, "\(node) has no connection to it"))
+        .failure(GrepvineError.notApplied(.unavailable, "\(node) has no connection to it"))
     }
 
     package mutating func handleTimeout(_ id: StatusQueryID, _ context: NodeContext) {
         finish(
-            id.number, .failure(GrepvineFailure(.timedOut, "no reply within \(Self.timeout)")),
+            id.number,
+            .failure(GrepvineError.notApplied(.timedOut, "no reply within \(Self.timeout)")),
             context)
     }
 

@@ -87,7 +87,7 @@ package struct AtomicCommandCoordinator {
             context.metrics.overloaded += 1
             let cause =
                 "too many commands are being forwarded to \(context.name(of: target)); retry later"
-            let failure = GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
+            let failure = GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
             return proposer.sendReply(queued.requester, .failure(failure), context)
         }
         forwarded.insert(
@@ -139,7 +139,7 @@ package struct AtomicCommandCoordinator {
         }
         let next = context.now.instant + Self.retryDelay
         switch failure.code {
-        case GrepvineFailure.lateCommand.code:
+        case GrepvineError.lateCommand.code:
             context.metrics.lateCommands += 1
             let elapsed = context.now.instant - pending.sentAt.instant
             // The windows of later commands follow the peer's latency.
@@ -180,7 +180,7 @@ package struct AtomicCommandCoordinator {
                     "timed out waiting for a reply from \(context.name(of: pending.proposer))"
                 finish(
                     requestID,
-                    .failure(GrepvineFailure(.timedOut, cause: cause, outcome: .unknown)),
+                    .failure(GrepvineError(.timedOut, cause: cause, outcome: .unknown)),
                     context)
             case .sent:
                 context.recordTimeout(of: pending.proposer)
@@ -413,7 +413,7 @@ package struct AtomicCommandCoordinator {
             + " responding"
         finish(
             pending.requestID,
-            .failure(GrepvineFailure(.unavailable, cause: cause, outcome: .unknown)),
+            .failure(GrepvineError(.unavailable, cause: cause, outcome: .unknown)),
             context)
     }
 }
@@ -441,7 +441,7 @@ extension AtomicCommandCoordinator {
         case .acquire where count >= 2 * limit:
             let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
             return context.reply(
-                .failure(GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+                .failure(GrepvineError(.overloaded, cause: cause, outcome: .notApplied)), to: id)
         case .acquire: needsToken = command.isLock
         case .release(let holder, _?) where count >= limit / 2 && !command.isLock:
             command = AtomicCommand(.release(holder: holder, nil))
@@ -474,15 +474,15 @@ extension AtomicCommandCoordinator {
     private func failure(
         of request: SystemRecordRequest, _ context: NodeContext,
         _ replica: LocalReplica
-    ) -> GrepvineFailure? {
+    ) -> GrepvineError? {
         let limit = systemRecordLimit(context)
         if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
         {
             let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"
-            return GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
+            return GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
         }
         guard request.key.bytes.count > GrepvineKey.maxLength else { return nil }
-        return GrepvineFailure(
+        return GrepvineError(
             .tooLarge, cause: "the record's name is too long", outcome: .notApplied)
     }
 }
@@ -498,13 +498,13 @@ extension SystemRecordRequest {
                 break
             }
             return .entry(
-                GrepvineEntry(
+                StoredEntry(
                     value: value, contentType: .system, version: version,
                     expiry: expiry == 0 ? nil : GrepvineTime(milliseconds: expiry),
                     mayBeStale: false))
         case (.write, .null):
             let cause = "the record \(name) was changed concurrently"
-            return .failure(GrepvineFailure(.conflict, cause: cause, outcome: .notApplied))
+            return .failure(GrepvineError(.conflict, cause: cause, outcome: .notApplied))
         case (.write, .ok):
             let owners = context.topology?.establishedOwners(of: Partition(of: key)).count ?? 1
             return .written(
@@ -513,9 +513,10 @@ extension SystemRecordRequest {
                     owners: owners)
             )
         case (.write, .error(let text, _)):
-            return .failure(GrepvineFailure(.tooLarge, cause: text, outcome: .notApplied))
+            return .failure(GrepvineError(.tooLarge, cause: text, outcome: .notApplied))
         default: break
         }
-        return .failure(GrepvineFailure(.badRequest, "unexpected reply for the record \(name)"))
+        return .failure(
+            GrepvineError.notApplied(.badRequest, "unexpected reply for the record \(name)"))
     }
 }

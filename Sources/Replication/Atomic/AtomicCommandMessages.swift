@@ -19,7 +19,7 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
             size = body.count
         }
         let text = "reply is \(size) bytes, which exceeds the frame size limit"
-        return Response.failure(GrepvineFailure(.tooLarge, cause: text, outcome: .unknown))
+        return Response.failure(GrepvineError(.tooLarge, cause: text, outcome: .unknown))
             .encoded()
     }
 

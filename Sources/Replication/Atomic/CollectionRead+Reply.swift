@@ -50,7 +50,7 @@ extension CollectionPageRequest {
             return CollectionPage.staleRoot
         }
         if root == nil {
-            page.root = GrepvineEntry(
+            page.root = StoredEntry(
                 value: source.bytes, contentType: source.contentType, version: version,
                 expiry: current.expiry, mayBeStale: false)
         }

@@ -211,6 +211,8 @@ extension CommandQueue {
         var batch = waiting.prefix(Self.maxBatchSize)
         // Each reply carries the round's version, which must be that of the value read or written.
         if let first = batch.first?.command, first.isForSystemRecord || first.isCompute {
+            // Equal commands on a tag all leave the state that the round ends with.
+            if first.isForTag { return batch.prefix { $0.command == first }.count }
             return max(1, batch.prefix { !$0.command.mayWrite }.count)
         }
         let level = waiting[0].command.level

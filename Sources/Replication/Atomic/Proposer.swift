@@ -271,7 +271,7 @@ package struct Proposer {
 
     /// Ends a round that has had no effect and never will. After a conflict it is tried again.
     private mutating func abortRound(
-        of queue: CommandQueue, _ failure: GrepvineFailure, _ context: NodeContext,
+        of queue: CommandQueue, _ failure: GrepvineError, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         let round = queue.round
@@ -363,7 +363,7 @@ package struct Proposer {
         queues.markReady(queue)
     }
 
-    private static let tooManyCommands = GrepvineFailure(
+    private static let tooManyCommands = GrepvineError.notApplied(
         .overloaded,
         "too many atomic commands are pending on this node; retry later; nothing was written")
 
@@ -726,7 +726,7 @@ package struct Proposer {
                 "the command was forwarded to a node that lacks the topology or the cluster time"
             return sendReply(
                 .peer(id),
-                .failure(GrepvineFailure(.unavailable, cause: cause, outcome: .notApplied)),
+                .failure(GrepvineError(.unavailable, cause: cause, outcome: .notApplied)),
                 context)
         }
         propose(queued, on: item.key, context, replica)

@@ -58,14 +58,14 @@ package struct QueuedCommand {
     }
 
     /// Whether running the command twice does no harm.
-    var isRepeatable: Bool { !command.mayWrite || command.isNoOp }
+    var isRepeatable: Bool { !command.mayWrite || command.isNoOp || command.isForTag }
 }
 
-extension GrepvineFailure {
-    static let queueTimeout = GrepvineFailure(
+extension GrepvineError {
+    static let queueTimeout = GrepvineError.notApplied(
         .timedOut, "timed out waiting for earlier commands on the same key; nothing was written")
 
     /// The rejection of a command whose `maxBallot` has passed. Its node forwards it again.
-    static let lateCommand = GrepvineFailure(
+    static let lateCommand = GrepvineError(
         .stale, cause: "the forwarded command ran too late", outcome: .notApplied)
 }

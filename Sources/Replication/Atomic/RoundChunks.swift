@@ -25,7 +25,7 @@ final class RoundChunkWrites {
     var unsent: [(chunk: Record, base: GrepvineKey)]
     /// Number of writes in flight.
     var outstanding = 0
-    var failure: GrepvineFailure?
+    var failure: GrepvineError?
 
     init(_ chunks: [(chunk: Record, base: GrepvineKey)], root: Record, _ admission: WriteAdmission)
     {
@@ -113,23 +113,23 @@ extension WriteCoordinator.Outcome {
 
     /// The failure of the commands that produced a write; nil if it succeeded. It has no version,
     /// because a client cannot retry its own command under the version of a whole round.
-    func failure(_ context: NodeContext) -> GrepvineFailure? {
+    func failure(_ context: NodeContext) -> GrepvineError? {
         switch self {
         case .written: return nil
         case .conflict(let newer, let isDefinite):
             let cause = "conflict with a concurrent write (version \(newer))"
-            return GrepvineFailure(
+            return GrepvineError(
                 .conflict, cause: cause, outcome: isDefinite ? .notApplied : .unknown)
         case .failed(let quorumFailure):
             let failure = context.failure(for: quorumFailure)
             return failure.isDefinite
-                ? failure : GrepvineFailure(failure.code, cause: failure.cause, outcome: .unknown)
+                ? failure : GrepvineError(failure.code, cause: failure.cause, outcome: .unknown)
         }
     }
 
     /// The failure of a command whose new chunk was not stored; nil if it was. No record references
     /// the chunk yet, so the command has had no effect.
-    func chunkFailure(_ context: NodeContext) -> GrepvineFailure? {
+    func chunkFailure(_ context: NodeContext) -> GrepvineError? {
         failure(context)?.with(.notApplied)
     }
 }
@@ -157,9 +157,9 @@ extension LocalReplica {
     }
 }
 
-extension GrepvineFailure {
-    static func chunkLost(of collection: GrepvineKey) -> GrepvineFailure {
-        GrepvineFailure(
+extension GrepvineError {
+    static func chunkLost(of collection: GrepvineKey) -> GrepvineError {
+        GrepvineError.notApplied(
             .dataLoss,
             "a chunk of the collection '\(collection)' is missing on its replicas (delete the key"
                 + " or restore it from a backup); nothing was written")

@@ -4,6 +4,7 @@ package import GrepvineDistCore
 extension StoredValue {
     package init(_ record: Record) {
         self.init(recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
+        stamp = record.stamp
     }
 }
 
@@ -15,6 +16,6 @@ extension Record {
         self.init(
             key: key, version: ballot, kind: value == nil ? .tombstone : .value,
             expiry: contents?.expiry, contentType: value?.contentType ?? .bytes,
-            value: contents?.bytes ?? [])
+            value: contents?.bytes ?? [], stamp: value?.stamp ?? 0)
     }
 }

@@ -399,38 +399,38 @@ extension NodeContext {
     package func entry(
         from outcome: ReadCoordinator.Outcome, of key: GrepvineKey, mayBeStale: Bool,
         _ replica: LocalReplica
-    ) -> GrepvineEntry? {
+    ) -> StoredEntry? {
         guard case .value(let record) = outcome else {
             replica.countMiss(replica.store.hash(of: key), self)
             return nil
         }
         metrics.reads.hits += 1
-        return GrepvineEntry(
+        return StoredEntry(
             value: record.value, contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale)
+            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
     }
 
     /// Whether no effects or replies are waiting for the runtime.
     package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
 
     /// Returns the failure for a key that clients may not use, or nil if the key is valid.
-    package func failure(ofKey key: [UInt8]) -> GrepvineFailure? {
-        GrepvineKey.validationError(key).map { GrepvineFailure(.badRequest, $0) }
+    package func failure(ofKey key: [UInt8]) -> GrepvineError? {
+        GrepvineKey.validationError(key).map { GrepvineError.notApplied(.badRequest, $0) }
     }
 
-    package func sizeFailure(ofValue count: Int) -> GrepvineFailure? {
+    package func sizeFailure(ofValue count: Int) -> GrepvineError? {
         count > configuration.limits.maxValueSize ? valueTooLarge(count) : nil
     }
 
-    package func valueTooLarge(_ count: Int) -> GrepvineFailure {
-        GrepvineFailure(
+    package func valueTooLarge(_ count: Int) -> GrepvineError {
+        GrepvineError.notApplied(
             .tooLarge,
             "value is \(count) bytes, the limit is \(configuration.limits.maxValueSize)"
                 + " (max-value-size); nothing was written")
     }
 
     /// Returns the failure that clients see, with the members' names and the remedy for overload.
-    package func failure(for quorum: QuorumFailure) -> GrepvineFailure {
+    package func failure(for quorum: QuorumFailure) -> GrepvineError {
         let remedy = quorum.outOfSpace.first.map { spaceRemedy(for: $0) }
         return quorum.failure(remedy: remedy ?? (quorum.code == .overloaded ? "retry later" : nil))
         {
@@ -438,9 +438,9 @@ extension NodeContext {
         }
     }
 
-    func outOfSpace(on member: NodeID) -> GrepvineFailure {
+    func outOfSpace(on member: NodeID) -> GrepvineError {
         let cause = "node \(name(of: member)) reached its memory or disk limit (--max-memory); "
-        return GrepvineFailure(
+        return GrepvineError(
             .overloaded, cause: cause + spaceRemedy(for: member), outcome: .notApplied)
     }
 
@@ -493,16 +493,16 @@ extension NodeContext {
         return false
     }
 
-    private var clockSkewFailure: GrepvineFailure {
+    private var clockSkewFailure: GrepvineError {
         let error = time.skew
-        return GrepvineFailure(
+        return GrepvineError.notApplied(
             .clockSkew,
             "this node's wall clock is \(Int(error.magnitude / .milliseconds(1))) ms"
                 + " \(error > .zero ? "ahead of" : "behind") the cluster time (correct it or"
                 + " use another node); nothing was written")
     }
 
-    static let timeUnknown = GrepvineFailure(
+    static let timeUnknown = GrepvineError.notApplied(
         .notReady,
         "this node has just started and has not yet learned the cluster time; nothing was written")
 }
@@ -555,17 +555,17 @@ extension NodeContext {
     /// The failure for a retry under an earlier version that asks to keep the key's expiry. That
     /// expiry may have changed since the first attempt, and one version must always identify the
     /// same record (rule V2).
-    private static let retryKeepsExpiry = GrepvineFailure(
+    private static let retryKeepsExpiry = GrepvineError.notApplied(
         .badRequest,
         "a retry under the same version cannot preserve the expiry: send a new write instead")
 
-    private static func reserved(_ type: GrepvineContentType) -> GrepvineFailure {
-        GrepvineFailure(
+    private static func reserved(_ type: GrepvineContentType) -> GrepvineError {
+        GrepvineError.notApplied(
             .badRequest, "content type \(type.rawValue) is reserved; nothing was written")
     }
 
-    private static func versionAhead(_ version: GrepvineVersion) -> GrepvineFailure {
-        GrepvineFailure(
+    private static func versionAhead(_ version: GrepvineVersion) -> GrepvineError {
+        GrepvineError.notApplied(
             .badRequest,
             "version \(version) is more than \(VersionClock.tolerance) ahead of this node's clock; "
                 + "nothing was written")
@@ -640,7 +640,7 @@ extension NodeContext {
     /// requests behind them.
     package func releaseMemory(of session: UInt64) {
         guard !configuration.plantedBugs.contains(.unreleasedClientMemory) else { return }
-        let failure = GrepvineFailure(
+        let failure = GrepvineError.notApplied(
             .unavailable, "the connection was closed; nothing was executed")
         for waiter in budget.releaseAll(of: session) {
             switch waiter.continuation {

@@ -70,7 +70,7 @@ package struct ClientWrite {
         to outcome: WriteCoordinator.Outcome, of write: WriteCoordinator,
         _ context: NodeContext
     ) -> Response {
-        var failure: GrepvineFailure
+        var failure: GrepvineError
         switch outcome {
         case .written(let version, let acks):
             return .written(
@@ -80,16 +80,16 @@ package struct ClientWrite {
         case .conflict(let newer, isDefinite: true)
         where version != nil || write.isCertainlyAbsent && !mayHaveStored:
             let cause = "version \(write.version) is older than the stored version \(newer)"
-            failure = GrepvineFailure(.conflict, cause: cause, outcome: .notApplied)
+            failure = GrepvineError(.conflict, cause: cause, outcome: .notApplied)
         case .conflict(let newer, _):
             let cause =
                 (version == nil ? "" : "retry rejected: ")
                 + "the key has the newer version \(newer)"
-            failure = GrepvineFailure(
+            failure = GrepvineError(
                 .conflict, cause: cause, outcome: .unknown, version: write.version)
         case .failed(let quorumFailure) where quorumFailure.code == .badRequest && version != nil:
             let cause = "retry rejected: the value, type or expiry differs from the first attempt"
-            failure = GrepvineFailure(
+            failure = GrepvineError(
                 .badRequest, cause: cause, outcome: .unknown, version: version)
         case .failed(let quorumFailure):
             failure = context.failure(for: quorumFailure)

@@ -20,7 +20,7 @@ struct PendingFastRead {
     private(set) var version: GrepvineVersion?
     /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
     /// matching versions.
-    var value: SlotArray<GrepvineEntry>.Index?
+    var value: SlotArray<StoredEntry>.Index?
     /// The index in `ReadPath.quorumReads`, if the read is not a client's GET.
     var quorumRead: SlotArray<QuorumReadRequest>.Index?
     /// The index in `ReadPath.projections`, if the general path could have a replica evaluate it.

@@ -12,7 +12,7 @@ package struct ReadPath: ~Copyable {
     /// A buffer that is reused for each batch of replies.
     private var spareBatch = ReplicaPrefetchBatch()
     /// Values returned by other replicas, held until enough replicas confirm their version.
-    private var bufferedValues = SlotArray<GrepvineEntry>()
+    private var bufferedValues = SlotArray<StoredEntry>()
     /// The fast-path reads of Paxos rounds and transactions.
     private var quorumReads = SlotArray<QuorumReadRequest>()
     /// The commands for which fast-path reads fetch a value from another node.
@@ -597,7 +597,8 @@ extension LocalReplica {
                     Record(
                         key: key, version: reply.version, expiry: record.expiry,
                         contentType: withValue ? record.contentType : .bytes,
-                        value: withValue ? Array(record.value) : []
+                        value: withValue ? Array(record.value) : [],
+                        stamp: withValue ? record.stamp : 0
                     ))
             }
         }
@@ -786,7 +787,8 @@ extension ReadPath {
         projection: AtomicCommand? = nil, _ context: NodeContext
     ) -> Bool {
         // While remote values are small, batching saves more than a projection.
-        guard GrepvineKey.isValid(key), projection == nil || valueSizeEstimate <= Self.minEstimate
+        guard GrepvineKey.isReadable(key),
+            projection == nil || valueSizeEstimate <= Self.minEstimate
         else {
             return false
         }
@@ -996,7 +998,7 @@ extension ReadPath {
                 discardBufferedValue(of: index)
                 let isStale = fastPath[index].level == .one
                 fastPath[index].value = bufferedValues.insert(
-                    GrepvineEntry(record, mayBeStale: isStale))
+                    StoredEntry(record, mayBeStale: isStale))
             }
         }
         return offset == body.count
@@ -1071,7 +1073,7 @@ extension ReadPath {
             context.replies.add(fastPath: .absent, to: read.request)
         } else {
             let isStale = !read.isLocalOwner && read.level == .one
-            let entry = found.map { GrepvineEntry($0, mayBeStale: isStale) } ?? buffered
+            let entry = found.map { StoredEntry($0, mayBeStale: isStale) } ?? buffered
             context.reply(.entry(entry), to: read.request)
         }
     }

@@ -698,7 +698,7 @@ extension Record {
                 let partition = Slot(of: key.bytes).partition
                 let source = RecordWriter.Source(
                     key: key, version: version, kind: kind, expiry: expiry,
-                    contentType: contentType, partition: partition, value: value)
+                    contentType: contentType, partition: partition, value: value, stamp: stamp)
                 return body(source, store.hash(of: key, partition: partition))
             }
         }

@@ -231,7 +231,7 @@ extension NodeContext {
         }
         if let peer = hello.node, !peers.isCurrentBoot(hello.bootEpoch, of: peer) {
             return HandshakeRejection(
-                GrepvineFailure(
+                GrepvineError.notApplied(
                     .badRequest,
                     "handshake rejected: node \(hello.name) is known with a newer boot"
                         + " epoch, at"
@@ -241,7 +241,7 @@ extension NodeContext {
             gossip.isDuplicate(peer, at: address)
         {
             return HandshakeRejection(
-                GrepvineFailure(
+                GrepvineError.notApplied(
                     .badRequest,
                     "handshake rejected: node \(hello.name) has the same id as the connected member"
                         + " at \(peers[peer.id]?.address.description ?? "another address")"))
@@ -253,11 +253,12 @@ extension NodeContext {
             : "has the same id as node \(configuration.name); give each node its own name or data"
                 + " directory"
         return HandshakeRejection(
-            GrepvineFailure(.badRequest, "handshake rejected: node \(hello.name) \(reason)"))
+            GrepvineError.notApplied(
+                .badRequest, "handshake rejected: node \(hello.name) \(reason)"))
     }
 
     /// Logs that a peer rejected this node's handshake, with the peer's reason.
-    package func handshakeRejected(by peer: NodeID, _ failure: GrepvineFailure) {
+    package func handshakeRejected(by peer: NodeID, _ failure: GrepvineError) {
         warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }
 }

@@ -101,7 +101,7 @@ package struct PeerState {
     package var isInOtherZone = false
     /// Whether the peer has last reported that it is far from every majority.
     package var isDistant = false
-    var liveness = GrepvineMember.Liveness.alive
+    var liveness = MemberStatus.Liveness.alive
     /// Latency and circuit-breaker state of requests to the peer. Never gossiped.
     package var health = PeerHealth()
     /// The latencies of the peer's replies, for the metrics.

@@ -95,7 +95,7 @@ package struct DirectClientHandler {
             context.sampleDirectWrite(of: record.key, in: hash.partition)
             let fits = record.valueLength <= context.clusterMaxValueSize
             let reply: WriteCoordinator.Reply =
-                InternalKey.contains(record.key) || record.contentType.isInternal
+                record.isReserved
                 ? .refused(.badRequest)
                 : !context.admitsClient(epoch: epoch, for: hash.partition)
                     ? .notOwner(epoch: context.epoch)
@@ -199,6 +199,12 @@ package struct DirectClientHandler {
         context.metrics.reads.hits += 1
         replica.countRead(of: key, hash, context)
     }
+}
+
+extension RecordView {
+    /// Whether only a node may write this record.
+    @inline(__always)
+    var isReserved: Bool { !GrepvineKey.isValid(key) || contentType.isInternal || isStamped }
 }
 
 extension NodeContext {

@@ -14,7 +14,7 @@ extension LocalReplica {
         guard let (message, bytes) = WriteMessage.decode(body),
             let record = RecordView.validated(bytes, checkingCRC: false)
         else { return nil }
-        if isFromClient, InternalKey.contains(record.key) || record.contentType.isInternal {
+        if isFromClient, record.isReserved {
             return .refused(.badRequest)
         }
         guard
@@ -217,7 +217,7 @@ extension LocalReplica {
         level: GrepvineConsistency?,
         _ context: NodeContext
     ) -> LocalRead {
-        guard GrepvineKey.isValid(key),
+        guard GrepvineKey.isReadable(key),
             canReadLocally(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsCoordinator }
         costlyInvariant(
@@ -318,11 +318,11 @@ extension LocalReplica {
     /// only member of its cluster. Returns the reason if nothing was written.
     func writeLocally(
         batch records: [Record], _ admission: WriteAdmission, _ context: NodeContext
-    ) -> GrepvineFailure? {
+    ) -> GrepvineError? {
         let size = RecordStore.size(ofBatch: records)
         guard size <= RecordStore.maxBatchSize else {
             let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
-            return GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
+            return GrepvineError(.tooLarge, cause: cause, outcome: .notApplied)
         }
         let hashes = records.map { store.hash(of: $0.key) }
         let isTooOld = zip(records, hashes).contains {
@@ -336,7 +336,7 @@ extension LocalReplica {
             return context.outOfSpace(on: context.id)
         case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
             let cause = "conflict with a concurrent write to one of the transaction's keys"
-            return GrepvineFailure(.conflict, cause: cause, outcome: .notApplied)
+            return GrepvineError(.conflict, cause: cause, outcome: .notApplied)
         }
     }
 
@@ -377,10 +377,10 @@ extension LocalReplica {
     package func readImmediately(
         _ key: GrepvineKey, level: GrepvineConsistency?, atLeast: GrepvineVersion?,
         _ context: NodeContext
-    ) -> GrepvineEntry?? {
+    ) -> StoredEntry?? {
         let partition = Partition(of: key)
         guard context.isOwner(of: partition) else { return nil }
-        return key.bytes.withUnsafeBytes { bytes -> GrepvineEntry?? in
+        return key.bytes.withUnsafeBytes { bytes -> StoredEntry?? in
             let hash = store.hash(of: bytes, partition: partition)
             if store.hasColdValues,
                 !store.nonResidentValues(of: [RecordStore.Prefetch(hash, for: .value)])
@@ -395,7 +395,7 @@ extension LocalReplica {
             case .needsCoordinator: return nil
             case .absent: return .some(nil)
             case .value(let record):
-                return GrepvineEntry(record, mayBeStale: !context.isUnreplicated(partition))
+                return StoredEntry(record, mayBeStale: !context.isUnreplicated(partition))
             }
         }
     }

@@ -25,7 +25,7 @@ package struct VersionedKey: Hashable {
 }
 
 extension VersionedKey: WireValue {
-    package var isValid: Bool { GrepvineKey.isValid(key.bytes) }
+    package var isValid: Bool { GrepvineKey.isReadable(key.bytes) }
 
     package func write(to body: inout ByteWriter) {
         key.write(to: &body)

@@ -59,11 +59,11 @@ package struct FastPathReplies: ~Copyable {
     }
 }
 
-extension GrepvineEntry {
+extension StoredEntry {
     /// Copies the value of a record.
     package init(_ record: RecordView, mayBeStale: Bool) {
         self.init(
             value: Array(record.value), contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale)
+            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
     }
 }

@@ -240,7 +240,7 @@ public struct NodeConfiguration: Sendable {
     }
 
     /// Selects the peers to which message bodies above about 1 KiB are sent compressed.
-    public enum Compression: String, Sendable, CaseIterable {
+    @nonexhaustive public enum Compression: String, Sendable, CaseIterable {
         /// Never compresses.
         case none
         /// Compresses for peers in another zone, where bandwidth costs more than CPU time. Both
@@ -251,7 +251,7 @@ public struct NodeConfiguration: Sendable {
     }
 
     /// How a node handles a Redis command for a key that it does not own.
-    public enum RESPMode: String, Sendable, CaseIterable {
+    @nonexhaustive public enum RESPMode: String, Sendable, CaseIterable {
         /// The node serves any key, contacting its owners on the client's behalf.
         case proxy
         /// The node redirects the client to an owner with MOVED, as Redis Cluster does.
@@ -316,7 +316,7 @@ public struct NodeLimits: Sendable {
 
 /// The policy that a node applies when it reaches its memory limit, like Redis's
 /// `maxmemory-policy`.
-public enum NodeEviction: String, Sendable, CaseIterable {
+@nonexhaustive public enum NodeEviction: String, Sendable, CaseIterable {
     /// Never evicts. With a data directory, values that were not read recently are kept on disk
     /// only; without one, writes are rejected as overloaded.
     case noeviction

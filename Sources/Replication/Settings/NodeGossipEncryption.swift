@@ -2,7 +2,7 @@
 ///
 /// To enable encryption in a running cluster, move all nodes to `accept`, then to `prefer`, then to
 /// `require`.
-public enum NodeGossipEncryption: String, Sendable, CaseIterable {
+@nonexhaustive public enum NodeGossipEncryption: String, Sendable, CaseIterable {
     /// Sends and accepts only unencrypted gossip.
     case off
     /// Sends unencrypted gossip; accepts encrypted and unencrypted gossip.

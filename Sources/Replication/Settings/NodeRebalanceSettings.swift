@@ -18,7 +18,7 @@ public struct NodeRebalanceSettings: Sendable {
     public init() {}
 
     /// The time after which a dead member is removed.
-    public enum RemovalDelay: Hashable, Sendable {
+    @nonexhaustive public enum RemovalDelay: Hashable, Sendable {
         /// 30 seconds if the members are disposable, and otherwise `never`. Members are disposable
         /// if the eviction policy is `s3fifo` and none of them has a data directory.
         case automatic
@@ -39,7 +39,7 @@ public struct NodeRebalanceSettings: Sendable {
     }
 
     /// The members that must be running for the automatic removal of disposable members.
-    public enum RemovalQuorum: String, CaseIterable, Sendable {
+    @nonexhaustive public enum RemovalQuorum: String, CaseIterable, Sendable {
         /// A majority of the council, so that at most one side of a network partition continues.
         case majority
         /// Any survivors. Both sides of a network partition continue, and can grant the same lock.

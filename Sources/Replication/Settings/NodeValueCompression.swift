@@ -1,7 +1,7 @@
 import GrepvineStorage
 
 /// When a node compresses the values in its memory and its log. Replies are the same with each.
-public enum NodeValueCompression: String, CaseIterable, Sendable {
+@nonexhaustive public enum NodeValueCompression: String, CaseIterable, Sendable {
     /// Once half of `maxMemory` is in use, beginning with the values that are not being read.
     case auto
     /// About a second after a value is written.

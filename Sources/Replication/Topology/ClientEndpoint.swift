@@ -85,8 +85,9 @@ extension NodeContext {
 
 extension NodeConfiguration {
     /// Throws if `clientHost` is too long to be gossiped beside the process name.
-    package func validateClientHost() throws(GrepvineFailure) {
+    package func validateClientHost() throws(GrepvineError) {
         guard let length = clientHost?.utf8.count, length > 180 else { return }
-        throw GrepvineFailure(.badRequest, "the client host is \(length) bytes, the limit is 180")
+        throw GrepvineError.notApplied(
+            .badRequest, "the client host is \(length) bytes, the limit is 180")
     }
 }

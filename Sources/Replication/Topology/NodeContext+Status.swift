@@ -5,18 +5,18 @@ import GrepvineStorage
 /// Status reports about this node's view of the cluster.
 extension NodeContext {
     /// The status of the topology's members and of other nodes known through gossip, sorted by ID.
-    package func memberStatuses(_ replica: LocalReplica) -> [GrepvineMember] {
+    package func memberStatuses(_ replica: LocalReplica) -> [MemberStatus] {
         var ids = Set(topology?.members.map(\.id) ?? [])
         // Omit dead nodes that are not part of the topology.
         ids.formUnion(gossip.members.filter { topology == nil || $0.liveness.isLive }.map(\.id))
         return ids.sorted().map { status(of: $0, replica) }
     }
 
-    private func status(of node: NodeID, _ replica: LocalReplica) -> GrepvineMember {
+    private func status(of node: NodeID, _ replica: LocalReplica) -> MemberStatus {
         let seen = gossip.member(node)
         let member = topology?.member(node)
         let isSelf = node == id
-        var status = GrepvineMember(
+        var status = MemberStatus(
             id: node, name: seen?.name ?? member?.name ?? "",
             address: seen?.address ?? member?.address ?? configuration.address,
             respPort: seen?.metadata.respPort ?? member?.respPort ?? 0,

@@ -46,9 +46,9 @@ final class RunningTransaction {
         var remaining: ArraySlice<Item>
         /// The number of reads or writes in flight.
         var outstanding = 0
-        var failure: GrepvineFailure?
+        var failure: GrepvineError?
 
-        mutating func finishOne(with failure: GrepvineFailure?) {
+        mutating func finishOne(with failure: GrepvineError?) {
             invariant(outstanding > 0, "each read or write of a transaction finishes once")
             outstanding -= 1
             if let failure { self.failure = failure }

@@ -154,7 +154,8 @@ package struct TransactionCoordinator {
             let text =
                 "transaction accesses \(count) keys, the limit is"
                 + " \(context.limits.maxTransactionKeys) (client-memory); nothing was written"
-            return finish(run, .failure(GrepvineFailure(.tooLarge, text)), context, replica)
+            return finish(
+                run, .failure(GrepvineError.notApplied(.tooLarge, text)), context, replica)
         }
         let unread = run.attempt.prepareToRead(keys, context, replica)
         run.stage = .reading(.init(remaining: unread[...], outstanding: outstanding))
@@ -255,7 +256,7 @@ package struct TransactionCoordinator {
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        var failure: GrepvineFailure?
+        var failure: GrepvineError?
         if case .failed(let quorumFailure) = outcome {
             failure = context.failure(for: quorumFailure)
         }
@@ -268,7 +269,8 @@ package struct TransactionCoordinator {
         case .validating(var progress):
             progress.finishOne(with: failure)
             if progress.failure == nil, run.attempt[key]?.version != outcome.comparedVersion {
-                progress.failure = GrepvineFailure(.conflict, "a key has changed during the read")
+                progress.failure = GrepvineError.notApplied(
+                    .conflict, "a key has changed during the read")
             }
             run.stage = .validating(progress)
             if progress.outstanding == 0 { finishStep(of: run, context, replica) }
@@ -314,7 +316,8 @@ package struct TransactionCoordinator {
             let isLost = run.history.versionWithMissingChunks == slot.version
             run.history.versionWithMissingChunks = slot.version
             return conclude(
-                run, isLost ? .chunkLost(of: slot.key) : GrepvineFailure(.conflict, text), context,
+                run, isLost ? .chunkLost(of: slot.key) : GrepvineError.notApplied(.conflict, text),
+                context,
                 replica)
         }
         guard run.hasWatchedVersions else {
@@ -407,7 +410,7 @@ package struct TransactionCoordinator {
     /// Ends an attempt that wrote all of its records or, with a failure, none of them. It deletes
     /// the chunks that the records have dropped, or else those that they would have added.
     private mutating func conclude(
-        _ run: RunningTransaction, _ failure: GrepvineFailure?, _ context: NodeContext,
+        _ run: RunningTransaction, _ failure: GrepvineError?, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         guard let failure else {
@@ -530,7 +533,8 @@ package struct TransactionCoordinator {
         guard context.now.instant < run.deadline else {
             let text =
                 "timed out retrying after conflicts with concurrent writes; nothing was written"
-            return finish(run, .failure(GrepvineFailure(.conflict, text)), context, replica)
+            return finish(
+                run, .failure(GrepvineError.notApplied(.conflict, text)), context, replica)
         }
         releaseIntents(of: run, willRetry: true, context, replica)
         run.endAttempt()
@@ -614,7 +618,7 @@ package struct TransactionCoordinator {
                 then: .transaction(transaction, run.request))
         }
         let cause = "script or transaction exceeded the limit of " + text
-        let failure = GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
+        let failure = GrepvineError(.tooLarge, cause: cause, outcome: .notApplied)
         finish(run, .failure(failure), context, replica)
     }
 }
@@ -796,9 +800,9 @@ extension TransactionCoordinator {
         writeCommitRecord(records, changes, of: run, context, replica)
     }
 
-    private static func tooLarge(_ size: Int, limit: Int) -> GrepvineFailure {
+    private static func tooLarge(_ size: Int, limit: Int) -> GrepvineError {
         let cause = "transaction writes \(size) bytes, the limit is \(limit)"
-        return GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
+        return GrepvineError(.tooLarge, cause: cause, outcome: .notApplied)
     }
 
     /// Asks the members for their free memory while a transaction reads its keys, so that
@@ -878,7 +882,7 @@ extension TransactionCoordinator {
         }
         let cause = "too few owners of the keys replied"
         conclude(
-            run, GrepvineFailure(.unavailable, cause: cause, outcome: .notApplied), context, replica
+            run, GrepvineError(.unavailable, cause: cause, outcome: .notApplied), context, replica
         )
     }
 
@@ -989,9 +993,9 @@ extension TransactionCoordinator {
                 run.isCommitted
                     || !failure.isDefinite && target != .chunks && target != .commitParts
             else { return conclude(run, failure.with(.notApplied), context, replica) }
-            let result: GrepvineFailure.Outcome = run.isCommitted ? .committed : .unknown
+            let result: GrepvineError.Outcome = run.isCommitted ? .committed : .unknown
             return finish(
-                run, .failure(GrepvineFailure(failure.code, cause: failure.cause, outcome: result)),
+                run, .failure(GrepvineError(failure.code, cause: failure.cause, outcome: result)),
                 isResolved: false, context, replica)
         }
         let records = changes.writes.records[...]

@@ -75,7 +75,7 @@ package enum FirstMatch: Equatable {
             flags: UInt8(RecordLayout.flags), type: UInt8(RecordLayout.contentType),
             header_size: UInt8(RecordLayout.headerSize), first_other_type: firstSpecialType,
             other_flags: RecordLayout.isTombstone | RecordLayout.isStub | RecordLayout.isCompressed,
-            expiry_flag: RecordLayout.expires)
+            expiry_flag: RecordLayout.expires, stamp_flag: RecordLayout.isStamped)
         return unsafe grepvine_teddy_find_record(
             prefilter?._withUnsafeGuaranteedRef { unsafe $0.teddy }, minLength, layout, log,
             offsets.lowerBound, offsets.upperBound, memo, (decidedForms ?? .plain).rawValue + 1)

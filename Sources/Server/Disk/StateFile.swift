@@ -8,7 +8,7 @@ import GrepvineTransport
 ///
 /// With every policy, records are written to the log before they are acknowledged, so they survive
 /// a crash of the process.
-public enum NodeSyncPolicy: String, Sendable, CaseIterable {
+@nonexhaustive public enum NodeSyncPolicy: String, Sendable, CaseIterable {
     /// Syncs records before acknowledging them. Acknowledged writes survive a power failure.
     case always
     /// Syncs the log every 10 ms, so a power failure can lose the most recent writes. Changes to

@@ -16,7 +16,7 @@ struct Departure {
         case wait
         case propose
         case stop
-        case fail([Request], GrepvineFailure)
+        case fail([Request], GrepvineError)
     }
 
     private static let retryInterval = Duration.seconds(1)
@@ -26,7 +26,7 @@ struct Departure {
     private var isAwaitingReply = false
     /// Whether a topology has listed the node as leaving.
     private var hasBegun = false
-    private var refusal: GrepvineFailure?
+    private var refusal: GrepvineError?
 
     mutating func add(_ request: Request) {
         if requests.isEmpty { (hasBegun, refusal) = (false, nil) }
@@ -42,7 +42,8 @@ struct Departure {
         if state == .leaving {
             hasBegun = true
         } else if hasBegun {
-            return .fail(takeRequests(), GrepvineFailure(.conflict, "the leave was aborted"))
+            return .fail(
+                takeRequests(), GrepvineError.notApplied(.conflict, "the leave was aborted"))
         }
         if let first = expired.first {
             requests.removeAll { $0.deadline <= now }
@@ -56,10 +57,11 @@ struct Departure {
     /// Handles the answer to a proposal. A refusal is retried if the council can regain its
     /// majority, or if the members are still changing.
     mutating func handleReply(
-        _ failure: GrepvineFailure?, isClusterChanging: Bool = false, now: Instant
+        _ failure: GrepvineError?, isClusterChanging: Bool = false, now: Instant
     )
         -> Step
     {
+        let failure = failure?.following(refusal)
         // Each attempt computes a plan, which would slow down a council that is about to decide.
         let delay = failure == nil ? Self.retryInterval * 10 : Self.retryInterval
         (isAwaitingReply, nextProposal, refusal) = (false, now + delay, failure)
@@ -74,10 +76,10 @@ struct Departure {
         return requests
     }
 
-    private func timeoutFailure(after timeout: Duration) -> GrepvineFailure {
+    private func timeoutFailure(after timeout: Duration) -> GrepvineError {
         let detail =
             hasBegun ? "its partitions are still moving" : refusal?.message ?? "no decision yet"
-        return GrepvineFailure(
+        return GrepvineError(
             .timedOut, "the node has not left within \(timeout): \(detail)",
             isDefinite: !hasBegun && !isAwaitingReply && refusal?.isDefinite == true)
     }

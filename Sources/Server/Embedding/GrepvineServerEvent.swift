@@ -2,7 +2,7 @@ public import GrepvineDistCore
 import GrepvineEngine
 
 /// A change in an embedded node's readiness or in its view of the cluster.
-public enum GrepvineServerEvent: Hashable, Sendable {
+@nonexhaustive public enum GrepvineServerEvent: Hashable, Sendable {
     /// A summary of the topology, which assigns partitions to members.
     public struct Topology: Hashable, Sendable {
         /// The version of the topology. It rises with each change.
@@ -14,15 +14,32 @@ public enum GrepvineServerEvent: Hashable, Sendable {
         public let isRebalancing: Bool
     }
 
+    /// A member, as this node sees it. Membership spreads by gossip, so nodes may briefly disagree.
+    public struct Member: Hashable, Sendable {
+        /// The member's node name.
+        public let name: String
+        /// The address for RPC and gossip.
+        public let address: GrepvineAddress
+        /// The member's availability zone.
+        public let zone: String
+        /// The member's state in SWIM's failure detector: `alive`, `suspect`, `dead` or `left`.
+        public let liveness: String
+
+        fileprivate init(_ status: MemberStatus) {
+            (name, address, zone) = (status.name, status.address, status.zone)
+            liveness = status.liveness.rawValue
+        }
+    }
+
     /// The node has become ready.
     case ready
     /// The node is not ready, for this reason.
     case notReady(reason: String)
     /// A node has appeared, has restarted, or has a new liveness or address. The embedded node
     /// reports itself too.
-    case memberChanged(GrepvineMember)
+    case memberChanged(Member)
     /// A node is neither in the topology nor running any more.
-    case memberRemoved(GrepvineMember)
+    case memberRemoved(Member)
     /// The node has adopted a topology.
     case topologyChanged(Topology)
 }
@@ -65,7 +82,7 @@ public struct GrepvineServerEvents: AsyncSequence, Sendable {
 /// The state from which events are derived.
 struct ServerStatus: Sendable {
     var notReadyReason: String?
-    var members: [GrepvineMember]
+    var members: [MemberStatus]
     var topology: GrepvineServerEvent.Topology?
 
     /// Returns the events that lead from `old`, or from nothing, to this state.
@@ -77,10 +94,10 @@ struct ServerStatus: Sendable {
             if before?.liveness != member.liveness || before?.bootEpoch != member.bootEpoch
                 || before?.address != member.address
             {
-                events.append(.memberChanged(member))
+                events.append(.memberChanged(.init(member)))
             }
         }
-        events += known.values.sorted { $0.id < $1.id }.map { .memberRemoved($0) }
+        events += known.values.sorted { $0.id < $1.id }.map { .memberRemoved(.init($0)) }
         if let topology, topology != old?.topology { events.append(.topologyChanged(topology)) }
         if old.map({ ($0.notReadyReason == nil) != (notReadyReason == nil) }) ?? true {
             events.append(notReadyReason.map { .notReady(reason: $0) } ?? .ready)

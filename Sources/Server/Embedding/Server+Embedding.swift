@@ -1,4 +1,4 @@
-public import GrepvineClient
+public import Grepvine
 package import GrepvineDistCore
 package import GrepvineEngine
 import GrepvineFrontends
@@ -13,7 +13,7 @@ extension GrepvineServer {
     /// is sent until `run()` is called.
     ///
     /// - Parameter configuration: The node's settings.
-    /// - Throws: A `GrepvineFailure`. The code is `badConfiguration` if a setting, a key or a
+    /// - Throws: A `GrepvineError`. The code is `bad-configuration` if a setting, a key or a
     ///   certificate is invalid or the node would be insecure (see `allowsInsecure`), and
     ///   `unavailable` if a port or the data directory cannot be used.
     public convenience init(_ configuration: GrepvineServerConfiguration) throws {
@@ -22,10 +22,11 @@ extension GrepvineServer {
             let name = configuration.node.name
             let log = configuration.hooks.logger.map { LogWriter(node: name, logger: $0) }
             try self.init(configuration, log: log ?? LogWriter(node: name))
-        } catch let failure as GrepvineFailure {
-            throw GrepvineFailure(.badConfiguration, failure.message)
+        } catch let failure as GrepvineError {
+            throw GrepvineError.notApplied(.badConfiguration, failure.message)
         } catch {
-            throw GrepvineFailure(error is TLSError ? .badConfiguration : .unavailable, "\(error)")
+            throw GrepvineError.notApplied(
+                error is TLSError ? .badConfiguration : .unavailable, "\(error)")
         }
     }
 
@@ -35,11 +36,11 @@ extension GrepvineServer {
     /// method then returns normally. It also returns after `stop()`, and after the node has left
     /// the cluster. The ports and the data directory are free by then.
     ///
-    /// - Throws: `alreadyRunning` if the server has already been run, or `unavailable` if its
+    /// - Throws: `already-running` if the server has already been run, or `unavailable` if its
     ///   thread cannot be created or the node stops because of a fatal error.
     public func run() async throws {
         guard lifecycle.begin() else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .alreadyRunning, "the server has already been run; create a new one")
         }
         await withTaskCancellationHandler {
@@ -56,7 +57,7 @@ extension GrepvineServer {
         } onCancel: {
             shutDown()
         }
-        if let failure { throw GrepvineFailure(.unavailable, failure) }
+        if let failure { throw GrepvineError.notApplied(.unavailable, failure) }
     }
 
     /// Whether the node has joined a cluster, has received its partitions, can serve QUORUM reads
@@ -69,17 +70,17 @@ extension GrepvineServer {
     /// Waits until `isReady` is true.
     ///
     /// - Parameter timeout: The time limit, or nil to wait for as long as the node runs.
-    /// - Throws: `CancellationError` if the task is cancelled, `notReady` if the node stops first,
+    /// - Throws: `CancellationError` if the task is cancelled, `not-ready` if the node stops first,
     ///   or `timedOut` with the reason why the node is not ready.
     public func whenReady(timeout: Duration? = nil) async throws {
         let start = SystemClock.instant()
         try Task.checkCancellation()
         while let reason = notReadyReason {
             if lifecycle.hasStopped {
-                throw GrepvineFailure(.notReady, "the node stopped before it was ready")
+                throw GrepvineError.notApplied(.notReady, "the node stopped before it was ready")
             }
             if let timeout, SystemClock.instant() - start >= timeout {
-                throw GrepvineFailure(
+                throw GrepvineError.notApplied(
                     .timedOut, "the node is not ready after \(timeout.clamped): \(reason)")
             }
             try await Task.sleep(for: .milliseconds(5))
@@ -91,10 +92,10 @@ extension GrepvineServer {
     package var hasLeftCluster: Bool { lifecycle.hasLeft }
 
     /// Queues `work`, which runs exactly once on the node's thread, at the latest during shutdown.
-    func post(_ work: @escaping Command) throws(GrepvineFailure) {
+    func post(_ work: @escaping Command) throws(GrepvineError) {
         guard !hostRequests.post(work) else { return }
         if hostRequests.hasClosed { throw .nodeStopped }
-        throw GrepvineFailure(
+        throw GrepvineError.notApplied(
             .overloaded, "\(hostRequests.capacity) calls are waiting for the node")
     }
 
@@ -103,7 +104,7 @@ extension GrepvineServer {
         _ work: @escaping @Sendable (GrepvineServer, CheckedContinuation<Value, any Error>) -> Void
     ) async throws -> Value {
         guard lifecycle.hasStarted else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .notRunning, "the node is not running; call run() or use withServer")
         }
         return try await withCheckedThrowingContinuation { result in
@@ -124,8 +125,8 @@ extension GrepvineServer {
     }
 }
 
-extension GrepvineFailure {
-    static let nodeStopped = GrepvineFailure(.notRunning, "the node has stopped")
+extension GrepvineError {
+    static let nodeStopped = GrepvineError.notApplied(.notRunning, "the node has stopped")
 }
 
 /// Starts a node, waits until it is ready, runs `body`, and then shuts the node down as the
@@ -164,7 +165,7 @@ public func withServer<Value>(
 }
 
 /// The way in which an embedded node shuts down when the task that runs it is cancelled.
-public enum GrepvineShutdown: Hashable, Sendable {
+@nonexhaustive public enum GrepvineShutdown: Hashable, Sendable {
     /// The node stops and remains a member, as for a restart. No partition moves.
     case stop
     /// The node hands its partitions to the other members and then stops. If that is refused or
@@ -184,7 +185,7 @@ extension GrepvineServer {
     /// stops. The call ignores cancellation, so that a cancelled task can use it to clean up.
     ///
     /// - Parameter timeout: The time limit.
-    /// - Throws: A `GrepvineFailure`, after which the node keeps running: `badRequest` if too few
+    /// - Throws: A `GrepvineError`, after which the node keeps running: `badRequest` if too few
     ///   members would remain for the replication factor, `overloaded` if they lack the space,
     ///   `conflict` if an operator aborts the leave, or `timedOut`. A leave that has begun
     ///   continues after a timeout. The code is `notRunning` if the node is not running, or is
@@ -227,7 +228,7 @@ extension GrepvineServer {
     }
 
     func handleDepartureReply(_ response: Response) {
-        let failure: GrepvineFailure? =
+        let failure: GrepvineError? =
             if case .failure(let failure) = response { failure } else { nil }
         let isChanging = failure != nil && node.isStopping && node.clusterView?.isChanging == true
         take(departure.handleReply(failure, isClusterChanging: isChanging, now: now.instant))
@@ -250,9 +251,10 @@ extension GrepvineServer {
     /// Answers the callers that still wait when the node has stopped.
     func endDeparture() {
         let reason = failure ?? "the node was stopped before it had left"
+        // The cluster may have accepted the leave, which then continues without this process.
+        let stopped = GrepvineError(.notRunning, reason, isDefinite: false)
         for request in departure.takeRequests() {
-            request.caller?.resume(
-                with: isOutside ? .success(()) : .failure(GrepvineFailure(.notRunning, reason)))
+            request.caller?.resume(with: isOutside ? .success(()) : .failure(stopped))
         }
     }
 
@@ -301,7 +303,7 @@ extension GrepvineServer {
     ///
     /// - Parameter configure: Changes the client's settings before it starts.
     /// - Returns: A running client.
-    /// - Throws: Any failure of `GrepvineClient.start()`.
+    /// - Throws: `bad-configuration` if a setting is invalid.
     public func makeClient(
         _ configure: (inout GrepvineClientConfiguration) throws -> Void = { _ in }
     ) throws -> GrepvineClient {
@@ -360,7 +362,7 @@ extension GrepvineServer {
     fileprivate func read(
         _ key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion?, on id: UInt64
     )
-        -> (entry: GrepvineEntry?, time: GrepvineTime)?
+        -> (entry: StoredEntry?, time: GrepvineTime)?
     {
         let time = SystemClock.now()
         // Timers that are due come first. After a pause of the process, they find out what the node
@@ -428,11 +430,10 @@ private struct InProcessAccess: InProcessNode {
         addresses.contains(address) && server?.lifecycle.hasStopped == false
     }
 
-    func connect(certificateName: String?) throws(GrepvineFailure) -> (pipe: MemoryPipe, id: UInt64)
-    {
+    func connect(certificateName: String?) throws(GrepvineError) -> (pipe: MemoryPipe, id: UInt64) {
         let (near, far): (MemoryPipe, MemoryPipe)
         do { (near, far) = try MemoryPipe.pair() } catch {
-            throw GrepvineFailure(.unavailable, "\(error)")
+            throw GrepvineError.notApplied(.unavailable, "\(error)")
         }
         let id = Self.lastID.add(1, ordering: .relaxed).newValue
         guard let server else { throw .nodeStopped }
@@ -443,7 +444,7 @@ private struct InProcessAccess: InProcessNode {
     func read(
         _ key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion?, on id: UInt64
     )
-        -> (entry: GrepvineEntry?, time: GrepvineTime)?
+        -> (entry: StoredEntry?, time: GrepvineTime)?
     {
         guard let server else { return nil }
         return server.gate.enter { server.read(key, level, atLeast: atLeast, on: id) }

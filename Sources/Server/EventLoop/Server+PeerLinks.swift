@@ -338,7 +338,7 @@ extension GrepvineServer {
 
     /// Executes a client's request to show, set or remove faults.
     func perform(_ request: ChaosRequest) -> Response {
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             try apply(request)
             return .chaos(chaosReport)
         } catch {
@@ -346,7 +346,7 @@ extension GrepvineServer {
         }
     }
 
-    private func apply(_ request: ChaosRequest) throws(GrepvineFailure) {
+    private func apply(_ request: ChaosRequest) throws(GrepvineError) {
         switch request {
         case .show: break
         case .set(let faults, let name, let directions, let duration):
@@ -363,11 +363,12 @@ extension GrepvineServer {
     }
 
     /// Looks up a peer by name. A nil name means all peers and yields nil.
-    private func peer(named name: String?) throws(GrepvineFailure) -> NodeID? {
+    private func peer(named name: String?) throws(GrepvineError) -> NodeID? {
         guard let name else { return nil }
         if let peer = node.context.peers.all.first(where: { $0.name == name }) { return peer.id }
         let names = node.context.peers.all.map(\.name).joined(separator: ", ")
-        throw GrepvineFailure(.badRequest, "this node has no peer \(name); its peers are: \(names)")
+        throw GrepvineError.notApplied(
+            .badRequest, "this node has no peer \(name); its peers are: \(names)")
     }
 
     private var chaosReport: ChaosReport {

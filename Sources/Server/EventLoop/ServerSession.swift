@@ -205,7 +205,7 @@ final class ServerSession {
     func find(_ selection: KeySelection, for number: UInt64, node: Node) {
         resp?.scanKeys(selection, for: number, node: node)
         let cause = "a script that lists keys needs a Redis connection"
-        let failure = GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)
+        let failure = GrepvineError(.badRequest, cause: cause, outcome: .notApplied)
         rpc?.deliver(.failure(failure), number, node: node, output: &connection.output)
     }
 

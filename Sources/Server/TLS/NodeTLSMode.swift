@@ -2,7 +2,7 @@
 ///
 /// To enable TLS in a running cluster, move all nodes to `accept`, then to `prefer`, then to
 /// `require`.
-public enum NodeTLSMode: String, Sendable, CaseIterable {
+@nonexhaustive public enum NodeTLSMode: String, Sendable, CaseIterable {
     /// Connects to other nodes in plaintext; accepts TLS and plaintext on every port.
     case accept
     /// Connects to other nodes with TLS; accepts TLS and plaintext on every port.

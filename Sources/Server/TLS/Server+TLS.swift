@@ -60,7 +60,8 @@ extension GrepvineServer {
                 bodyLength: body.count, keepsAlive: false)
             session.connection.output.append(body)
         case .rpc:
-            let failure = GrepvineFailure(.unauthenticated, "\(message); use --tls-dir or --tls-ca")
+            let failure = GrepvineError.notApplied(
+                .unauthenticated, "\(message); use --tls-dir or --tls-ca")
             session.connection.output.appendFrame(
                 FrameHeader(kind: FrameKind.rejected.rawValue, requestID: 0),
                 body: HandshakeRejection(failure).encoded())

@@ -13,14 +13,14 @@ extension GrepvineServerConfiguration {
     /// - Throws: An error if a file is unusable, or if the node would be open to the network.
     func loadCertificates() throws -> NodeCertificates? {
         if let tlsMode, tls == nil {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .badRequest,
                 "\(term("--tls", "tlsMode")) \(tlsMode.rawValue) needs certificates; create them"
                     + " with `grepvine certs create DIR --hosts HOST,...` and \(useDirectory)")
         }
         let certificates = try tls.map { try NodeCertificates($0, self) }
         if !allowsInsecure, let missing = try missingProtection() {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .badRequest,
                 "refusing to listen on \(listenHost) without \(missing). Create certificates and"
                     + " a gossip key with `grepvine certs create DIR --hosts HOST,...` and"

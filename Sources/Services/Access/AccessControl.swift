@@ -5,7 +5,7 @@ package import GrepvineTransport
 /// The outcome of `Node.logIn`.
 package enum LoginResult: Hashable, Sendable {
     case accepted
-    case refused(GrepvineFailure)
+    case refused(GrepvineError)
     /// A response to the request follows. Unless it is a failure, the front end then calls
     /// `Node.completeLogin`.
     case pending
@@ -88,14 +88,14 @@ package struct AccessControl {
     private mutating func admit(
         _ caller: inout Caller, as entry: AccountTable.Entry, by proof: Caller.Proof
     )
-        -> GrepvineFailure?
+        -> GrepvineError?
     {
         let name = entry.account.name
         if sessions[caller.session] != name {
             if let limit = entry.account.limits.connections,
                 connectionCounts[name, default: 0] >= limit
             {
-                return GrepvineFailure(
+                return GrepvineError.notApplied(
                     .rateLimited,
                     "user \(name) has reached its limit of \(limit) connections to this node")
             }
@@ -186,7 +186,7 @@ extension AccessControl {
     /// Completes a pending login that was answered with success. Returns a failure if the user has
     /// too many connections, or was removed meanwhile.
     package mutating func completeLogin(_ caller: inout Caller, _ context: NodeContext)
-        -> GrepvineFailure?
+        -> GrepvineError?
     {
         guard let login = logins.accepted.removeValue(forKey: caller.session),
             let entry = table.active(login.name, at: context.now.wall),
@@ -199,7 +199,7 @@ extension AccessControl {
     /// Returns the failure for a caller that `authorize` has refused.
     package func failure(
         for denial: AccessDenial, of caller: Caller, _ context: NodeContext
-    ) -> GrepvineFailure {
+    ) -> GrepvineError {
         let awaitsUser =
             context.topology == nil && !caller.isAuthenticated && caller.origin.certificate != nil
         return awaitsUser ? Self.usersUnknown : denial.failure(user: caller.name)
@@ -207,7 +207,7 @@ extension AccessControl {
 
     /// A node without a topology cannot tell valid credentials from wrong ones. Clients retry after
     /// this failure, whereas they give up on credentials that are called wrong.
-    private static let usersUnknown = GrepvineFailure(
+    private static let usersUnknown = GrepvineError.notApplied(
         .notReady, "this node has not joined a cluster yet, so it cannot check credentials")
 
     /// Decides whether the caller may perform the operation, and records a refusal. Every front end
@@ -290,7 +290,7 @@ extension AccessControl {
 
     private mutating func admit(
         _ caller: inout Caller, as entry: AccountTable.Entry, _ context: NodeContext
-    ) -> GrepvineFailure? {
+    ) -> GrepvineError? {
         let proof = Caller.Proof.account(generation: entry.account.generation)
         let failure = admit(&caller, as: entry, by: proof)
         if failure != nil { context.metrics.access.limitedRequests += 1 }
@@ -317,7 +317,7 @@ extension AccessControl {
     package mutating func begin(
         _ request: AccessRequest, by caller: Caller, _ id: RequestID, isCommand: (String) -> Bool,
         _ context: NodeContext
-    ) throws(GrepvineFailure) -> AccountChangeQueue.Pending? {
+    ) throws(GrepvineError) -> AccountChangeQueue.Pending? {
         let author = AccountChange.Author(
             name: caller.name, encoded: table.entries[caller.name]?.encoded)
         var pending = AccountChangeQueue.Pending(
@@ -345,7 +345,7 @@ extension AccessControl {
         case .deleteUsers(let names):
             for name in names { try Self.validate(userName: name) }
             guard !names.contains(Account.defaultName) else {
-                throw GrepvineFailure(.badRequest, "The 'default' user cannot be removed")
+                throw GrepvineError.notApplied(.badRequest, "The 'default' user cannot be removed")
             }
             let known = Set(names).filter { table.entries[$0] != nil }.sorted()
             (pending.change.action, pending.report.changedCount) = (.delete(names), known.count)
@@ -383,7 +383,7 @@ extension AccessControl {
         return report
     }
 
-    private static func validate(userName name: String) throws(GrepvineFailure) {
+    private static func validate(userName name: String) throws(GrepvineError) {
         guard (1...128).contains(name.utf8.count), name.utf8.allSatisfy({ (33..<127).contains($0) })
         else {
             throw ClusterView.refusal("a user name has 1 to 128 ASCII characters, without spaces")
@@ -400,7 +400,7 @@ extension AccessControl {
     private func drafts(
         of rules: [String], for name: String, inputs: inout [CredentialTask.Input],
         isCommand: (String) -> Bool
-    ) throws(GrepvineFailure) -> [AccountChangeQueue.Draft] {
+    ) throws(GrepvineError) -> [AccountChangeQueue.Draft] {
         try Self.checkSize(of: rules)
         var user = self.user(named: name) ?? Account(name: name)
         let stored = user.passwords
@@ -409,7 +409,7 @@ extension AccessControl {
         for rule in Account.joiningSelectors(rules) {
             guard let sign = rule.utf8.first, "<>#!".utf8.contains(sign) else {
                 do { try user.apply(rule, isCommand: isCommand) } catch {
-                    throw GrepvineFailure(error)
+                    throw GrepvineError(error)
                 }
                 drafts.append(.ready(.rule(rule)))
                 continue
@@ -420,7 +420,7 @@ extension AccessControl {
                 ? SHA256.digest(of: text)
                 : [UInt8](hexadecimal: String(decoding: text, as: UTF8.self))
             guard let digest, digest.count == 32 else {
-                throw GrepvineFailure(RuleError(rule, "A password hash has 64 hexadecimal digits"))
+                throw GrepvineError(RuleError(rule, "A password hash has 64 hexadecimal digits"))
             }
             if let listed = stored.first(where: { $0.hash == digest }) {
                 drafts.append(
@@ -442,7 +442,7 @@ extension AccessControl {
     private func draftToken(
         _ rules: [String], _ lifetime: Duration?, _ comment: String, at time: GrepvineTime,
         isCommand: (String) -> Bool
-    ) throws(GrepvineFailure) -> Account {
+    ) throws(GrepvineError) -> Account {
         try Self.checkSize(of: rules)
         guard lifetime.map({ $0 > .zero }) ?? true else {
             throw ClusterView.refusal("the lifetime of a token must be positive")
@@ -453,14 +453,14 @@ extension AccessControl {
         var token = Account(name: Account.tokenPrefix)
         for rule in Account.joiningSelectors(rules) {
             do { try token.apply(rule, isCommand: isCommand) } catch {
-                throw GrepvineFailure(error)
+                throw GrepvineError(error)
             }
         }
         (token.expiry, token.comment) = (lifetime.map { time + $0 }, comment)
         return token
     }
 
-    private static func checkSize(of rules: [String]) throws(GrepvineFailure) {
+    private static func checkSize(of rules: [String]) throws(GrepvineError) {
         guard rules.reduce(0, { $0 + $1.utf8.count + 1 }) > AccountChange.maxAccountSize else {
             return
         }

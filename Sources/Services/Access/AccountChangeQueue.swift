@@ -59,7 +59,7 @@ package struct AccountChangeQueue {
     private static let capacity = 16
     private static let confirmationTimeout = Duration.seconds(2)
 
-    mutating func append(_ pending: Pending) throws(GrepvineFailure) {
+    mutating func append(_ pending: Pending) throws(GrepvineError) {
         guard queue.count < Self.capacity else {
             throw ClusterView.refusal("too many changes of users are pending", .overloaded)
         }

@@ -41,7 +41,7 @@ struct LoginQueue {
     private static let maxDelay = Duration.milliseconds(1500)
     private static let penaltyLifetime = Duration.seconds(60)
 
-    static let wrongCredentials = GrepvineFailure(
+    static let wrongCredentials = GrepvineError.notApplied(
         .unauthenticated, "the user name, password or token is wrong, expired or revoked")
 
     /// Checks a password for an account, which is nil if it is unknown or the secret is an invalid
@@ -59,7 +59,8 @@ struct LoginQueue {
         else {
             context.metrics.access.failedLogins += 1
             return .refused(
-                GrepvineFailure(.rateLimited, "too many logins are in progress; retry later"))
+                GrepvineError.notApplied(
+                    .rateLimited, "too many logins are in progress; retry later"))
         }
         var attempt = Attempt(source: source, digest: digest, address: address, waiters: [request])
         if let match = account?.passwords.first(where: { verified[$0] == digest }) {

@@ -48,14 +48,14 @@ package struct IngestQueue {
     }
 
     /// Counts an HTTP request towards `--ingest-rate`. Returns a failure if it exceeds the rate.
-    package mutating func admitRequest(_ context: NodeContext) -> GrepvineFailure? {
+    package mutating func admitRequest(_ context: NodeContext) -> GrepvineError? {
         let rate = context.configuration.ingest.rate
         guard rate > 0 else { return nil }
         let budget = self.budget ?? RequestBudget(rate: rate, now: context.now.instant)
         self.budget = budget
         guard !budget.take(now: context.now.instant) else { return nil }
         let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
-        return GrepvineFailure(.rateLimited, cause: cause, outcome: .notApplied)
+        return GrepvineError(.rateLimited, cause: cause, outcome: .notApplied)
     }
 
     /// Returns whether space is so short that a request with generated keys must be read to its end
@@ -71,7 +71,7 @@ package struct IngestQueue {
     package mutating func mustHold(
         size: Int, count: Int, reserved: Int, isStream: Bool, _ context: NodeContext,
         _ replica: LocalReplica
-    ) throws(GrepvineFailure) -> Bool {
+    ) throws(GrepvineError) -> Bool {
         let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
         let hasRefused = lastRefusal.map { now - $0 < .seconds(300) } ?? false
         var free = replica.freeSpace.memory
@@ -104,7 +104,7 @@ package struct IngestQueue {
         let cause =
             "the documents need \(need) bytes or more, and fewer are free; "
             + context.spaceRemedy(for: context.id)
-        throw GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
+        throw GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
     }
 
     private static let maxHeldSize = 64 << 20
@@ -119,7 +119,7 @@ package struct IngestQueue {
         guard bytes < context.limits.maxPendingBytes / 2 else {
             let cause = "\(bytes) bytes of documents are waiting to be written; retry later"
             context.reply(
-                .failure(GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+                .failure(GrepvineError(.overloaded, cause: cause, outcome: .notApplied)), to: id)
             return false
         }
         let timeout = min(deadline ?? Self.timeout, Self.timeout)
@@ -228,7 +228,7 @@ package struct IngestQueue {
 
     /// Starts no further documents of the batches that meet a condition.
     private mutating func fail(
-        with failure: GrepvineFailure, where condition: (RunningIngest) -> Bool
+        with failure: GrepvineError, where condition: (RunningIngest) -> Bool
     ) {
         for index in batches.indices
         where batches[index].hasUnstartedDocuments && condition(batches[index]) {
@@ -252,9 +252,10 @@ package struct IngestQueue {
         fail(with: Self.ingestCancelled) { $0.request.session == session }
     }
 
-    private static let ingestTimeout = GrepvineFailure(
+    private static let ingestTimeout = GrepvineError.notApplied(
         .timedOut, "timed out waiting for earlier writes")
-    private static let ingestCancelled = GrepvineFailure(.cancelled, "the connection was closed")
+    private static let ingestCancelled = GrepvineError.notApplied(
+        .cancelled, "the connection was closed")
 
     private mutating func finish(_ run: RunningIngest, _ context: NodeContext) {
         context.metrics.ingest.finishBatch(startedAt: run.startedAt, now: context.now.instant)

@@ -19,7 +19,7 @@ package struct RunningIngest {
     var pendingWrites = 0
     var result = IngestResult()
     /// The first failure of a write. It fails the batch.
-    var failure: GrepvineFailure?
+    var failure: GrepvineError?
     /// The last document for each key that already had a write in flight. These start after the
     /// other documents, so a batch writes a key at most twice however often the key occurs.
     private var deferred: [GrepvineKey: DocumentWrite] = [:]
@@ -42,7 +42,7 @@ package struct RunningIngest {
     var isFinished: Bool { !hasUnstartedDocuments && pendingWrites == 0 }
 
     /// Records a failed write. The document is rejected if a repeat would fail in the same way.
-    mutating func record(_ reason: GrepvineFailure, ofDocument index: Int) {
+    mutating func record(_ reason: GrepvineError, ofDocument index: Int) {
         pendingWrites -= 1
         guard reason.code == .tooLarge || reason.code == .badRequest else {
             failure = failure ?? reason

@@ -23,7 +23,7 @@ struct JobCaller {
     func maySee(_ job: Job) -> Bool { isAdministrator || owner.isSameAccount(as: job.owner) }
 
     /// Returns the owner of a new job, with the keys that the job may reach.
-    func owner(of specification: JobSpecification) throws(GrepvineFailure) -> JobOwner {
+    func owner(of specification: JobSpecification) throws(GrepvineError) -> JobOwner {
         if case .compact = specification, let denial = permissions.denial(of: Operation(.allJobs)) {
             throw denial.failure(user: owner.name)
         }

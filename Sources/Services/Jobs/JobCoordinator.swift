@@ -58,12 +58,12 @@ package struct JobCoordinator {
     static let maxPendingRequests = 4096
 
     /// Returns the failure for a client's request if the node has no room for `count` more reads.
-    package func overload(adding count: Int = 0) -> GrepvineFailure? {
+    package func overload(adding count: Int = 0) -> GrepvineError? {
         guard continuations.count + delayed.count + count >= Self.maxPendingRequests else {
             return nil
         }
         let cause = "too many requests about jobs are pending on this node"
-        return GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
+        return GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
     }
 
     /// Whether the cluster may have an unfinished job.
@@ -124,13 +124,14 @@ extension JobCoordinator {
     package mutating func submit(
         _ request: JobRequest, by caller: Caller, _ id: RequestID, _ context: NodeContext
     ) {
+        let isCreation = if case .create = request { true } else { false }
         let reply: Completion<JobReport> = { result, jobs, context in
             switch result {
-            case .success(let report): jobs.send(report, to: id, context)
+            case .success(let report): jobs.send(report, isCreation: isCreation, to: id, context)
             case .failure(let failure): context.reply(.failure(failure), to: id)
             }
         }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             try start(request, by: caller, id, context, then: reply)
         } catch {
             reply(.failure(error), &self, context)
@@ -139,8 +140,11 @@ extension JobCoordinator {
 
     /// Replies with the queries of the running jobs from `start` on, loaded one at a time.
     /// Long patterns are cut, so that a listing fits into a frame.
+    ///
+    /// - Parameter isCreation: Whether the request may have started the job in the report.
     private mutating func send(
-        _ report: JobReport, from start: Int = 0, to id: RequestID, _ context: NodeContext
+        _ report: JobReport, from start: Int = 0, isCreation: Bool, to id: RequestID,
+        _ context: NodeContext
     ) {
         let next = report.jobs[start...].firstIndex {
             !$0.isFinished && $0.specification.isRedacted
@@ -148,7 +152,7 @@ extension JobCoordinator {
         guard let next else { return context.reply(.job(report), to: id) }
         loadQuery(of: report.jobs[next], context) { result, jobs, context in
             if case .failure(let failure) = result {
-                return context.reply(.failure(failure), to: id)
+                return context.reply(.failure(isCreation ? failure.indefinite : failure), to: id)
             }
             var report = report
             if case .grep(var work)? = try? result.get().specification {
@@ -156,7 +160,7 @@ extension JobCoordinator {
                     decoding: work.query.pattern.utf8.prefix(4096), as: UTF8.self)
                 report.jobs[next].specification = .grep(work)
             }
-            jobs.send(report, from: next + 1, to: id, context)
+            jobs.send(report, from: next + 1, isCreation: isCreation, to: id, context)
         }
     }
 
@@ -164,7 +168,7 @@ extension JobCoordinator {
         _ request: JobRequest, by caller: Caller, _ requestID: RequestID,
         _ context: NodeContext,
         then reply: @escaping Completion<JobReport>
-    ) throws(GrepvineFailure) {
+    ) throws(GrepvineError) {
         let sender = JobCaller(caller, epoch: context.epoch)
         switch request {
         case .create(var specification, let given, let restarts):
@@ -194,14 +198,14 @@ extension JobCoordinator {
             let token = context.nextID()
             changeJob(
                 id, for: sender, context,
-                { (job, now) throws(GrepvineFailure) in
+                { (job, now) throws(GrepvineError) in
                     try job.requireImport()
                     return job.claim(by: worker, token: token, now: now)
                 }, then: reply)
         case .report(let lease, let progress, let transition):
             changeJob(
                 lease.job, for: sender, context,
-                { (job, now) throws(GrepvineFailure) in
+                { (job, now) throws(GrepvineError) in
                     try job.requireImport()
                     return job.record(progress, transition, under: lease, now: now) ? lease : nil
                 }, then: reply)
@@ -222,14 +226,14 @@ extension JobCoordinator {
     ///   - change: Returns the lease that the sender holds afterwards.
     private mutating func changeJob(
         _ id: String, for caller: JobCaller?, _ context: NodeContext,
-        _ change: @escaping (inout Job, GrepvineTime) throws(GrepvineFailure) -> JobLease?,
+        _ change: @escaping (inout Job, GrepvineTime) throws(GrepvineError) -> JobLease?,
         then finish: @escaping Completion<JobReport>
     ) {
-        let unknown = GrepvineFailure(
+        let unknown = GrepvineError.notApplied(
             .unknownJob, "no job has the ID \(id.prefix(Job.maxNameLength))")
         guard Job.isValidID(id) else { return finish(.failure(unknown), &self, context) }
         updateRecord(Job.recordName(id), context) {
-            (stored: inout Job?, now) throws(GrepvineFailure) -> (JobReport, hasEnded: Bool) in
+            (stored: inout Job?, now) throws(GrepvineError) -> (JobReport, hasEnded: Bool) in
             guard var job = stored, caller?.maySee(job) ?? true else { throw unknown }
             let wasFinished = job.isFinished
             let lease = try change(&job, now)
@@ -255,7 +259,7 @@ extension JobCoordinator {
         then finish: @escaping Completion<JobReport>
     ) {
         readRecord(JobIndex.recordName, context) {
-            (result: Result<JobIndex?, GrepvineFailure>, jobs, context) in
+            (result: Result<JobIndex?, GrepvineError>, jobs, context) in
             if case .failure(let failure) = result {
                 return finish(.failure(failure), &jobs, context)
             }
@@ -279,12 +283,12 @@ extension JobCoordinator {
         then finish: @escaping Completion<JobReport>
     ) {
         let name = Job.recordName(job.id)
-        let conflict = GrepvineFailure(
+        let conflict = GrepvineError.notApplied(
             .jobExists, "another job has the ID \(job.id); nothing was started")
         let record = Job(
             id: job.id, job.specification.redacted, owner: job.owner, now: job.createdAt)
         /// Returns the report on a stored job that the request leaves in place, if there is one.
-        func existing(_ stored: Job?, at time: GrepvineTime) throws(GrepvineFailure) -> JobReport? {
+        func existing(_ stored: Job?, at time: GrepvineTime) throws(GrepvineError) -> JobReport? {
             guard let stored else { return nil }
             if restarts, stored.isFinished, caller.maySee(stored) { return nil }
             guard caller.maySee(stored),
@@ -294,7 +298,7 @@ extension JobCoordinator {
         }
         func write(_ jobs: inout JobCoordinator, _ context: NodeContext) {
             jobs.updateRecord(name, context) {
-                (stored: inout Job?, now) throws(GrepvineFailure) -> JobReport in
+                (stored: inout Job?, now) throws(GrepvineError) -> JobReport in
                 if stored != record, let report = try existing(stored, at: now) {
                     return report
                 }
@@ -310,7 +314,7 @@ extension JobCoordinator {
         func writeQuery(_ jobs: inout JobCoordinator, _ context: NodeContext) {
             guard record.specification.isRedacted else { return write(&jobs, context) }
             jobs.updateRecord(JobSpecification.recordName(job.id), context) {
-                (stored: inout JobSpecification?, _) throws(GrepvineFailure) in
+                (stored: inout JobSpecification?, _) throws(GrepvineError) in
                 guard stored?.describesSameWork(as: record) ?? true else { throw conflict }
                 stored = stored ?? job.specification
             } then: { result, jobs, context in
@@ -319,7 +323,7 @@ extension JobCoordinator {
             }
         }
         updateRecord(name, context) {
-            (stored: inout Job?, now) throws(GrepvineFailure) -> JobReport? in
+            (stored: inout Job?, now) throws(GrepvineError) -> JobReport? in
             try existing(stored, at: now)
         } then: { result, jobs, context in
             switch result {
@@ -343,7 +347,7 @@ extension JobCoordinator {
     ) {
         updateRecord(
             JobIndex.recordName, context,
-            { (stored: inout JobIndex?, now) throws(GrepvineFailure) in
+            { (stored: inout JobIndex?, now) throws(GrepvineError) in
                 var index = stored ?? JobIndex()
                 try index.add(
                     job.id, owner: job.owner.name, isAdministrator: isAdministrator, now: now)
@@ -355,13 +359,13 @@ extension JobCoordinator {
     private mutating func fixCutoff(
         of specification: JobSpecification, _ context: NodeContext,
         then resume: @escaping (JobSpecification, inout JobCoordinator, NodeContext) -> Void
-    ) throws(GrepvineFailure) {
+    ) throws(GrepvineError) {
         guard case .grep(let work) = specification else {
             return resume(specification, &self, context)
         }
         if let cutoff = work.cutoff {
             guard cutoff <= latestPossibleTimestamp(context) else {
-                throw GrepvineFailure(
+                throw GrepvineError.notApplied(
                     .badRequest, "the job's cutoff is in the future; nothing was started")
             }
             return resume(specification, &self, context)
@@ -390,27 +394,28 @@ extension JobCoordinator {
     }
 
     private static func validate(_ specification: JobSpecification, id: String, restarts: Bool)
-        throws(GrepvineFailure)
+        throws(GrepvineError)
     {
         if let problem = specification.problem(id: id, restarts: restarts) {
-            throw GrepvineFailure(.badRequest, problem + "; nothing was started")
+            throw GrepvineError.notApplied(.badRequest, problem + "; nothing was started")
         }
         guard case .grep(let work) = specification else { return }
         if let problem = work.patternProblem {
-            throw GrepvineFailure(.badPattern, problem + "; nothing was started")
+            throw GrepvineError.notApplied(.badPattern, problem + "; nothing was started")
         }
         do throws(PatternError) {
             _ = try LineMatcher(work.query)
         } catch {
-            throw GrepvineFailure(.badPattern, error.description)
+            throw GrepvineError.notApplied(.badPattern, error.description)
         }
     }
 }
 
 extension Job {
-    fileprivate func requireImport() throws(GrepvineFailure) {
+    fileprivate func requireImport() throws(GrepvineError) {
         guard specification.runsOnNodes else { return }
-        throw GrepvineFailure(.badRequest, "only the nodes work on job \(id); nothing was changed")
+        throw GrepvineError.notApplied(
+            .badRequest, "only the nodes work on job \(id); nothing was changed")
     }
 }
 
@@ -445,7 +450,7 @@ extension JobIndex: JobRecord {
 /// Reading and changing the records of jobs.
 extension JobCoordinator {
     typealias Completion<Value> = (
-        Result<Value, GrepvineFailure>, inout JobCoordinator, NodeContext
+        Result<Value, GrepvineError>, inout JobCoordinator, NodeContext
     )
         -> Void
 
@@ -453,12 +458,12 @@ extension JobCoordinator {
     /// After a conflict it starts again, so `change` must tolerate finding its own earlier result.
     mutating func updateRecord<Record: JobRecord, Output>(
         _ name: String, until deadline: Instant? = nil, _ context: NodeContext,
-        _ change: @escaping (inout Record?, GrepvineTime) throws(GrepvineFailure) -> Output,
+        _ change: @escaping (inout Record?, GrepvineTime) throws(GrepvineError) -> Output,
         then finish: @escaping Completion<Output>
     ) {
         let deadline = deadline ?? context.now.instant + context.timeouts.operation
         issue(.systemRecord(.read(name: name))) { response, jobs, context in
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 let entry = try response.recordEntry()
                 let stored: Record? = try Self.decode(entry, of: name)
                 var record = stored
@@ -474,7 +479,10 @@ extension JobCoordinator {
                     guard failure.code == .conflict, context.now.instant < deadline else {
                         return finish(.failure(failure), &jobs, context)
                     }
-                    jobs.updateRecord(name, until: deadline, context, change, then: finish)
+                    jobs.updateRecord(name, until: deadline, context, change) {
+                        result, jobs, context in
+                        finish(result.mapError { $0.following(failure) }, &jobs, context)
+                    }
                 }
             } catch {
                 finish(.failure(error), &jobs, context)
@@ -493,11 +501,11 @@ extension JobCoordinator {
         _ ids: [String], _ context: NodeContext, then finish: @escaping Completion<[Job?]>
     ) {
         guard !ids.isEmpty else { return finish(.success([]), &self, context) }
-        var results = [Result<Job?, GrepvineFailure>](repeating: .success(nil), count: ids.count)
+        var results = [Result<Job?, GrepvineError>](repeating: .success(nil), count: ids.count)
         var remaining = ids.count
         for (index, id) in ids.enumerated() {
             readRecord(Job.recordName(id), context) {
-                (result: Result<Job?, GrepvineFailure>, jobs, context) in
+                (result: Result<Job?, GrepvineError>, jobs, context) in
                 (results[index], remaining) = (result, remaining - 1)
                 guard remaining == 0 else { return }
                 for case .failure(let failure) in results {
@@ -568,19 +576,19 @@ extension JobCoordinator {
         }
     }
 
-    private static func decode<Record: JobRecord>(_ entry: GrepvineEntry?, of name: String)
-        throws(GrepvineFailure) -> Record?
+    private static func decode<Record: JobRecord>(_ entry: StoredEntry?, of name: String)
+        throws(GrepvineError) -> Record?
     {
         guard let entry else { return nil }
         guard let record = entry.value.withUnsafeBytes({ try? Record(decoding: $0) }) else {
-            throw GrepvineFailure(.dataLoss, "the system record \(name) cannot be decoded")
+            throw GrepvineError.notApplied(.dataLoss, "the system record \(name) cannot be decoded")
         }
         return record
     }
 }
 
 extension Response {
-    fileprivate func recordEntry() throws(GrepvineFailure) -> GrepvineEntry? {
+    fileprivate func recordEntry() throws(GrepvineError) -> StoredEntry? {
         switch self {
         case .entry(let entry): return entry
         case .failure(let failure): throw failure
@@ -634,7 +642,7 @@ extension JobCoordinator {
         }
         (isPolling, nextPoll) = (true, .distantFuture)
         readRecord(JobIndex.recordName, context) {
-            (result: Result<JobIndex?, GrepvineFailure>, jobs, context) in
+            (result: Result<JobIndex?, GrepvineError>, jobs, context) in
             guard case .success(let index) = result else {
                 return jobs.endPoll(next: .seconds(1), context)
             }
@@ -740,7 +748,7 @@ extension JobCoordinator {
         _ job: Job, _ lease: JobLease, _ context: NodeContext
     ) {
         let error = JobError(
-            code: GrepvineFailure.Code.dataLoss.rawValue, message: "the query is lost")
+            code: GrepvineError.Code.dataLoss.rawValue, message: "the query is lost")
         let progress = JobProgress(counts: job.parts[lease.part].counts, errors: [error])
         changeJob(job.id, for: nil, context) { job, now in
             if !job.isFinished { _ = job.record(progress, .fail, under: lease, now: now) }
@@ -760,7 +768,7 @@ extension JobCoordinator {
             !accounts.authorizes(attempt.owner, to: attempt.work.action, at: context.now.wall)
         {
             let text = "\(attempt.owner.name) has lost rights with which the job was created"
-            attempt.fail(GrepvineFailure(.permissionDenied, text))
+            attempt.fail(GrepvineError.notApplied(.permissionDenied, text))
             attempt.end(with: .fail)
         }
         if context.now.instant - attempt.renewedAt >= Job.leaseDuration {
@@ -819,11 +827,14 @@ extension JobCoordinator {
         case .atomic(.null, _), .atomic(.array([.integer(0)]), _):
             attempt?.counts.skipped += 1
         case .failure(let failure): attempt?.fail(failure)
-        case .atomic(.error(let text, _), _): attempt?.fail(GrepvineFailure(.badRequest, text))
+        case .atomic(.error(let text, _), _):
+            attempt?.fail(GrepvineError.notApplied(.badRequest, text))
         case .atomic(.array(let replies), _):
             guard case .error(let text, _)? = replies.first else { fallthrough }
-            attempt?.fail(GrepvineFailure(.badRequest, text))
-        default: attempt?.fail(GrepvineFailure(.badRequest, "unexpected reply for the key \(key)"))
+            attempt?.fail(GrepvineError.notApplied(.badRequest, text))
+        default:
+            attempt?.fail(
+                GrepvineError.notApplied(.badRequest, "unexpected reply for the key \(key)"))
         }
     }
 

@@ -30,7 +30,7 @@ struct PartAttempt {
     /// The errors since the last report, one for each code.
     var errors: [JobError] = []
     /// The last failure that makes another attempt at the part necessary.
-    private(set) var failure: GrepvineFailure?
+    private(set) var failure: GrepvineError?
     /// Set when the attempt must send no further commands, to the transition that ends it.
     private(set) var ending: Job.Transition?
     var isReporting = false
@@ -84,7 +84,7 @@ struct PartAttempt {
             } else {
                 counts.rejected += 1
                 note(
-                    GrepvineFailure(
+                    GrepvineError.notApplied(
                         .permissionDenied, "\(owner.name) may not change the key \(hit.key)"))
             }
         }
@@ -96,14 +96,14 @@ struct PartAttempt {
         guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
         fail(
-            GrepvineFailure(
-                GrepvineFailure.Code(rawValue: "incomplete"),
+            GrepvineError.notApplied(
+                GrepvineError.Code(rawValue: "incomplete"),
                 "\(summary.missingPartitions) partitions were not searched completely (\(reasons))")
         )
     }
 
     /// Records a failure after which the part has to be repeated.
-    mutating func fail(_ failure: GrepvineFailure) {
+    mutating func fail(_ failure: GrepvineError) {
         self.failure = failure
         note(failure)
     }
@@ -120,7 +120,7 @@ struct PartAttempt {
         return JobProgress(counts: counts, errors: errors)
     }
 
-    private mutating func note(_ failure: GrepvineFailure) {
+    private mutating func note(_ failure: GrepvineError) {
         let code = failure.code.rawValue
         let earlier = errors.firstIndex { $0.code == code }.map { errors.remove(at: $0).count }
         errors.append(JobError(code: code, message: failure.cause, count: (earlier ?? 0) + 1))

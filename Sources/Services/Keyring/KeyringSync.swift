@@ -53,7 +53,7 @@ extension KeyringSync {
         guard queries.count < Self.maxPendingRequests else {
             let text =
                 "too many keyring requests in progress, the limit is \(Self.maxPendingRequests)"
-            return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: id)
+            return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: id)
         }
         switch request {
         case .list: pollPeers(PendingRequest(request: id, waiting: []), context)
@@ -275,39 +275,40 @@ extension KeyringSync {
         }
     }
 
-    private static var keyless: GrepvineFailure {
-        GrepvineFailure(
+    private static var keyless: GrepvineError {
+        GrepvineError.notApplied(
             .badRequest,
             "this node has no gossip key; start it with --gossip-key-file FILE")
     }
 
-    private static var unauthorized: GrepvineFailure {
-        GrepvineFailure(
+    private static var unauthorized: GrepvineError {
+        GrepvineError.notApplied(
             .unauthorized,
             "the keyring change is encrypted with an unknown key or for another cluster;"
                 + " nothing was changed")
     }
 
-    private static func failure(_ error: KeyringChangeError) -> GrepvineFailure {
+    private static func failure(_ error: KeyringChangeError) -> GrepvineError {
         switch error {
         case .versionMismatch:
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .conflict, "the keyring was changed concurrently; list it and try again")
         case .versionExhausted:
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .badRequest, "the keyring's version is at its limit, 2^62; nothing was changed")
         case .full:
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .badRequest,
                 "the keyring is full, the limit is \(KeyringMetadata.capacity) keys;"
                     + " remove one first"
             )
-        case .noSuchKey(let key): GrepvineFailure(.badRequest, "key \(key) is not in the keyring")
+        case .noSuchKey(let key):
+            GrepvineError.notApplied(.badRequest, "key \(key) is not in the keyring")
         case .isPrimary(let key):
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .badRequest, "cannot remove the primary key \(key); make another key primary first")
         case .unconfirmed(let names):
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .unavailable,
                 "\(names.joined(separator: ", ")) did not confirm the current keyring and"
                     + " could be locked out of gossip (override with --force); nothing was"

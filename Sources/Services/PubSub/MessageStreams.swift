@@ -13,7 +13,7 @@ struct MessageStreams {
         var messages: ArraySlice<PublishedMessage> = []
         var bytes = 0
         /// The reason why the stream has missed messages, and gets no more.
-        var failure: GrepvineFailure?
+        var failure: GrepvineError?
         var poll: (request: RequestID, deadline: Instant)?
     }
 
@@ -86,14 +86,14 @@ struct MessageStreams {
         streams[number]?.bytes += message.footprint
         guard streams[number]?.bytes ?? 0 <= Self.maxBytes else {
             let text = "the subscriber has fallen behind by \(Self.maxBytes) bytes of messages"
-            return fail(subscriber, with: GrepvineFailure(.overloaded, text), context)
+            return fail(subscriber, with: GrepvineError.notApplied(.overloaded, text), context)
         }
         answerPoll(of: number, context)
         return true
     }
 
     /// Drops a subscriber's messages, and fails its polls. Returns false if that is not a stream.
-    mutating func fail(_ subscriber: UInt64, with failure: GrepvineFailure, _ context: NodeContext)
+    mutating func fail(_ subscriber: UInt64, with failure: GrepvineError, _ context: NodeContext)
         -> Bool
     {
         guard let number = UInt32(exactly: .max - subscriber), streams[number] != nil else {

@@ -286,12 +286,12 @@ extension PubSub {
             let limit = TransactionContext.maxChannelLength
             guard !names.isEmpty, names.allSatisfy({ $0.utf8.count <= limit }) else {
                 let text = "a subscription needs names, of at most \(limit) bytes each"
-                return context.reply(.failure(GrepvineFailure(.badRequest, text)), to: id)
+                return context.reply(.failure(GrepvineError.notApplied(.badRequest, text)), to: id)
             }
             let scope = permissions.scope(for: arePatterns ? .patternSubscribe : .subscribe)
             guard let number = streams.open(names, for: id.session, scope: scope, context) else {
                 let text = "subscriptions exceed the limit of \(MessageStreams.maxNameBytes) bytes"
-                return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: id)
+                return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: id)
             }
             for name in names {
                 subscribe(
@@ -306,7 +306,8 @@ extension PubSub {
             context.reply(.atomic(.ok, .zero), to: id)
         case .next, .close:
             context.reply(
-                .failure(GrepvineFailure(.unknownStream, "the subscription has ended")), to: id)
+                .failure(GrepvineError.notApplied(.unknownStream, "the subscription has ended")),
+                to: id)
         }
     }
 
@@ -360,7 +361,8 @@ extension PubSub {
         let subscribers = subscriptions.subscribers(onlyToKeyEvents: gap == .keyEvents)
         guard !subscribers.isEmpty else { return }
         let missed = gap == .messages ? "messages from another node" : "keyspace notifications"
-        let failure = GrepvineFailure(.disconnected, "the subscriber may have missed \(missed)")
+        let failure = GrepvineError.notApplied(
+            .disconnected, "the subscriber may have missed \(missed)")
         context.warn(
             "subscribers-disconnected",
             ["subscribers": .count(subscribers.count), "missed": .text(missed)])
@@ -410,7 +412,8 @@ extension PubSub {
         if batch.droppedCount > 0 {
             keyEvents.recordOverflow(in: batch.incomplete, context, replica)
         }
-        for change in batch.changes where change.kind.name != nil {
+        for change in batch.changes
+        where change.kind.name != nil && !TagKey.contains(change.key.bytes) {
             if case .written = change.kind, wantedKeyEvents < .writes { continue }
             if keyEvents.isFull, !isBacklogged { publishKeyEvents(context, replica) }
             keyEvents.add(change, context, replica)

@@ -35,7 +35,7 @@ package struct AccountChange: Hashable {
     static let maxTotalSize = 1 << 20
 
     /// Returns the accounts after the change, which has the settings version `version`.
-    func applied(to stored: [String: String], version: UInt64) throws(GrepvineFailure) -> [String:
+    func applied(to stored: [String: String], version: UInt64) throws(GrepvineError) -> [String:
         String]
     {
         if let author, stored[author.name] != author.encoded {
@@ -71,10 +71,10 @@ package struct AccountChange: Hashable {
         return accounts
     }
 
-    private static func apply(_ step: Step, to user: inout Account) throws(GrepvineFailure) {
+    private static func apply(_ step: Step, to user: inout Account) throws(GrepvineError) {
         switch step {
         case .rule(let rule):
-            do { try user.apply(rule) { _ in true } } catch { throw GrepvineFailure(error) }
+            do { try user.apply(rule) { _ in true } } catch { throw GrepvineError(error) }
         case .addPassword(let new, let known):
             user.acceptsAnyPassword = false
             guard !user.passwords.contains(where: (known + [new]).contains) else { return }
@@ -84,13 +84,13 @@ package struct AccountChange: Hashable {
             user.passwords.append(new)
         case .removePassword(let hashes):
             guard user.passwords.contains(where: hashes.contains) else {
-                throw GrepvineFailure(RuleError("<", "The user does not have this password"))
+                throw GrepvineError(RuleError("<", "The user does not have this password"))
             }
             user.passwords.removeAll(where: hashes.contains)
         }
     }
 
-    private static func checkSize(of accounts: [String: String]) throws(GrepvineFailure) {
+    private static func checkSize(of accounts: [String: String]) throws(GrepvineError) {
         let sizes = accounts.values.map(\.utf8.count)
         guard sizes.allSatisfy({ $0 <= maxAccountSize }) else {
             throw ClusterView.refusal(
@@ -104,13 +104,13 @@ package struct AccountChange: Hashable {
     }
 }
 
-extension GrepvineFailure {
-    init(_ error: RuleError) { self.init(.badRequest, error.description) }
+extension GrepvineError {
+    init(_ error: RuleError) { self = .notApplied(.badRequest, error.description) }
 }
 
 extension ClusterView {
     /// Returns the topology with the changed accounts; nil if they are the same.
-    func topology(after change: AccountChange) throws(GrepvineFailure) -> Topology? {
+    func topology(after change: AccountChange) throws(GrepvineError) -> Topology? {
         var draft = TopologyDraft(topology)
         draft.settings = nextSettings
         draft.settings.accounts = try change.applied(

@@ -7,7 +7,7 @@ extension ClusterView {
     /// Returns the topology that starts the change; nil if there is nothing left to do.
     ///
     /// - Throws: A definite failure that says why the change is not possible now.
-    func topology(after change: TopologyChange) throws(GrepvineFailure) -> Topology? {
+    func topology(after change: TopologyChange) throws(GrepvineError) -> Topology? {
         switch change {
         case .join: return try admitting()
         case .leave(let names): return try draining(try members(named: names) { !isLeftBehind($0) })
@@ -32,10 +32,10 @@ extension ClusterView {
             || isDisposable && next.rebalance.resets[partition] == resetLimit
     }
 
-    static func refusal(_ reason: String, _ code: GrepvineFailure.Code = .badRequest)
-        -> GrepvineFailure
+    static func refusal(_ reason: String, _ code: GrepvineError.Code = .badRequest)
+        -> GrepvineError
     {
-        GrepvineFailure(code, reason + "; nothing was changed")
+        GrepvineError.notApplied(code, reason + "; nothing was changed")
     }
 
     /// Looks up members by name. The nodes of one process can only be named together,
@@ -43,7 +43,7 @@ extension ClusterView {
     ///
     /// - Parameter isPreferred: If it holds for some nodes of a process, its name means only those.
     func members(named names: [String], preferring isPreferred: (NodeID) -> Bool = { _ in true })
-        throws(GrepvineFailure) -> [NodeID]
+        throws(GrepvineError) -> [NodeID]
     {
         guard !names.isEmpty else { throw Self.refusal("no member was named") }
         var ids: Set<NodeID> = []
@@ -85,14 +85,14 @@ extension ClusterView {
             && blockers.contains { $0.isOutOfSpace || downFor[$0.id] != nil }
     }
 
-    private func requireNoRunningPlan() throws(GrepvineFailure) {
+    private func requireNoRunningPlan() throws(GrepvineError) {
         guard !allowsNewPlan else { return }
         throw Self.refusal(
             "a rebalance is in progress, with \(topology.remainingMoves) moves left; wait for it"
                 + " (grepvine topology --wait) or abort it (grepvine topology abort)", .conflict)
     }
 
-    private func admitting() throws(GrepvineFailure) -> Topology? {
+    private func admitting() throws(GrepvineError) -> Topology? {
         guard !candidates.isEmpty else {
             if topology.members.contains(where: { $0.state == .joining }) { return nil }
             throw Self.refusal("no node is waiting to join")
@@ -107,7 +107,7 @@ extension ClusterView {
     }
 
     /// Starts a leave, or adds it to the plan in progress.
-    private func draining(_ ids: [NodeID]) throws(GrepvineFailure) -> Topology? {
+    private func draining(_ ids: [NodeID]) throws(GrepvineError) -> Topology? {
         guard !ids.allSatisfy({ topology.member($0)?.state == .leaving }) else { return nil }
         let unreachable = ids.filter { !reachable.contains($0) }
         guard unreachable.isEmpty else {
@@ -130,7 +130,7 @@ extension ClusterView {
         return try planned(draft)
     }
 
-    private func aborting() throws(GrepvineFailure) -> Topology? {
+    private func aborting() throws(GrepvineError) -> Topology? {
         guard let plan = topology.plan else { throw Self.refusal("no rebalance is in progress") }
         guard !plan.isRollback else {
             guard blockers.contains(where: \.isOutOfSpace) else { return nil }
@@ -158,14 +158,14 @@ extension ClusterView {
     }
 
     /// Completes a draft with a plan, and checks that the receivers have the space for it.
-    func planned(_ draft: TopologyDraft) throws(GrepvineFailure) -> Topology {
+    func planned(_ draft: TopologyDraft) throws(GrepvineError) -> Topology {
         var draft = draft
         draft.replan()
         return try requiringSpace(draft.build())
     }
 
     /// Returns `next` if its plan fits, or lacks less space than the plan that it replaces.
-    private func requiringSpace(_ next: Topology) throws(GrepvineFailure) -> Topology {
+    private func requiringSpace(_ next: Topology) throws(GrepvineError) -> Topology {
         guard let fullest = fullestReceiver(in: next),
             fullest.load > max(1, fullestReceiver(in: topology)?.load ?? 0)
         else { return next }
@@ -221,7 +221,7 @@ extension ClusterView {
     private static let weightPrefix = "weight."
 
     /// Returns the topology in which a setting has the value; nil if it has that value already.
-    func setting(_ name: String, to text: String) throws(GrepvineFailure) -> Topology? {
+    func setting(_ name: String, to text: String) throws(GrepvineError) -> Topology? {
         if name == "replicas" {
             return try setting(replicas: try Self.integer(text, name, ClusterSetting.replicasRange))
         }
@@ -269,7 +269,7 @@ extension ClusterView {
         return settings
     }
 
-    private func setting(replicas: Int) throws(GrepvineFailure) -> Topology? {
+    private func setting(replicas: Int) throws(GrepvineError) -> Topology? {
         guard replicas != topology.replicas else { return nil }
         try requireNoRunningPlan()
         let count = Self.processCount(staying: topology.members)
@@ -283,7 +283,7 @@ extension ClusterView {
         return try planned(draft)
     }
 
-    private func setting(weight: UInt16, of ids: [NodeID]) throws(GrepvineFailure) -> Topology? {
+    private func setting(weight: UInt16, of ids: [NodeID]) throws(GrepvineError) -> Topology? {
         var draft = TopologyDraft(topology)
         for index in draft.members.indices where ids.contains(draft.members[index].id) {
             draft.members[index].weight = weight
@@ -295,7 +295,7 @@ extension ClusterView {
     }
 
     private static func integer(_ text: String, _ name: String, _ range: ClosedRange<Int>)
-        throws(GrepvineFailure) -> Int
+        throws(GrepvineError) -> Int
     {
         let syntax = SettingSyntax.integer(range)
         guard let number = syntax.parse(text), syntax.isInRange(number) else {
@@ -304,8 +304,7 @@ extension ClusterView {
         return number
     }
 
-    private static func invalid(_ text: String, _ name: String, expected: String) -> GrepvineFailure
-    {
+    private static func invalid(_ text: String, _ name: String, expected: String) -> GrepvineError {
         refusal("invalid value \"\(text.prefix(64))\" for \(name); expected \(expected)")
     }
 }
@@ -314,7 +313,7 @@ extension ClusterView {
 extension ClusterView {
     /// Returns the topology in which a prefix has the rule, or none for nil; nil if that is so
     /// already.
-    func setting(_ rule: PrefixRule?, for prefix: [UInt8]) throws(GrepvineFailure) -> Topology? {
+    func setting(_ rule: PrefixRule?, for prefix: [UInt8]) throws(GrepvineError) -> Topology? {
         guard (1...PrefixRule.maxPrefixLength).contains(prefix.count) else {
             throw Self.refusal(
                 "the prefix is \(prefix.count) bytes, it must be 1 to \(PrefixRule.maxPrefixLength)"
@@ -338,7 +337,7 @@ extension ClusterView {
     }
 
     /// Returns the rule as it is stored, with a schema that has no whitespace.
-    private static func validated(_ rule: PrefixRule) throws(GrepvineFailure) -> PrefixRule {
+    private static func validated(_ rule: PrefixRule) throws(GrepvineError) -> PrefixRule {
         guard rule != PrefixRule() else { throw refusal("a rule needs a lifetime or a schema") }
         guard case .schema(let text) = rule.validation else { return rule }
         do {

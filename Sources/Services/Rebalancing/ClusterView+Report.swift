@@ -19,7 +19,7 @@ extension ClusterView {
     /// Reports the topology that would start a change.
     ///
     /// - Throws: The failure with which the change would be refused.
-    func report(after change: TopologyChange) throws(GrepvineFailure) -> TopologyReport {
+    func report(after change: TopologyChange) throws(GrepvineError) -> TopologyReport {
         guard let next = try topology(after: change) else { return report(of: topology) }
         if next.epoch == topology.epoch + 1 { try requireCouncilMajority() }
         return report(of: next)
@@ -57,7 +57,7 @@ extension ClusterView {
         guard allowsNewPlan else {
             return (autoJoin ? .automatic : .manual, "another rebalance is in progress")
         }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             _ = try report(after: .join)
         } catch {
             return (.refused, error.message)
@@ -128,7 +128,7 @@ extension ClusterView {
     /// partition keeps a quorum of owners that are in sync, and the council keeps a majority.
     ///
     /// - Throws: A failure if a name is not that of a member or of its process.
-    func reasonsNotToStop(_ names: [String]) throws(GrepvineFailure) -> [String] {
+    func reasonsNotToStop(_ names: [String]) throws(GrepvineError) -> [String] {
         let stopped = Set(try members(named: names))
         func isServing(_ node: NodeID) -> Bool {
             !stopped.contains(node) && condition(of: node) == .up

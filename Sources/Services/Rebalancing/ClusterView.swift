@@ -219,7 +219,7 @@ extension ClusterView {
     /// outranks any that the lost members have decided without telling the others.
     static let forcedEpochGap: UInt64 = 1000
 
-    func removing(_ ids: [NodeID], force: Bool) throws(GrepvineFailure) -> Topology {
+    func removing(_ ids: [NodeID], force: Bool) throws(GrepvineError) -> Topology {
         let live = ids.filter { downFor[$0] == nil }
         guard live.isEmpty else {
             throw Self.refusal(
@@ -323,7 +323,7 @@ extension ClusterView {
         }
     }
 
-    private func requireOtherCopies(without removed: Set<NodeID>) throws(GrepvineFailure) {
+    private func requireOtherCopies(without removed: Set<NodeID>) throws(GrepvineError) {
         let atRisk = partitionsAtRisk(without: removed)
         guard !atRisk.isEmpty else { return }
         let lost = atRisk.count { intactOwners(of: $0, without: removed) == 0 }
@@ -339,7 +339,7 @@ extension ClusterView {
             .dataLoss)
     }
 
-    private func bypassingCouncil(_ draft: TopologyDraft) throws(GrepvineFailure) -> Topology {
+    private func bypassingCouncil(_ draft: TopologyDraft) throws(GrepvineError) -> Topology {
         let unsure = draft.members.map(\.id).filter {
             !reachable.contains($0) || reports[$0]?.epoch != topology.epoch
         }

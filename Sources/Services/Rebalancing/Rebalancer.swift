@@ -13,7 +13,7 @@ package struct Rebalancer {
         case topology(TopologyChange, RequestID)
         case accounts(AccountChange, id: UInt64)
 
-        fileprivate func topology(in view: ClusterView) throws(GrepvineFailure) -> Topology? {
+        fileprivate func topology(in view: ClusterView) throws(GrepvineError) -> Topology? {
             switch self {
             case .topology(let change, _): try view.topology(after: change)
             case .accounts(let change, _): try view.topology(after: change)
@@ -45,7 +45,7 @@ package struct Rebalancer {
     /// No automatic change is planned before this time, after one was refused.
     private var nextAutomaticChange = Instant.start
     /// The kinds of refusal that were logged since the last plan began.
-    private var loggedRefusals: Set<GrepvineFailure.Code> = []
+    private var loggedRefusals: Set<GrepvineError.Code> = []
     private var autoRemoval = AutoRemovalTimer()
     /// Whether the latest result of `nextTopology` removes members that may still be running.
     package private(set) var awaitsLeases = false
@@ -196,7 +196,7 @@ package struct Rebalancer {
             let failure =
                 first.proposal == nil
                 ? ClusterView.refusal(reason, .timedOut)
-                : GrepvineFailure(
+                : GrepvineError(
                     .timedOut, reason + "; the change may still take effect", isDefinite: false)
             changes.removeFirst().change.finish(.failure(failure), context)
         }
@@ -224,7 +224,7 @@ package struct Rebalancer {
     {
         while let first = changes.first {
             var response = Response.topology(view.topology)
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 if let next = try first.change.topology(in: view) {
                     // Once proposed, the change can only be decided or time out.
                     if first.proposal == nil, next.epoch == view.topology.epoch + 1 {
@@ -238,7 +238,7 @@ package struct Rebalancer {
                 let isDefinite = first.proposal.map { $0.epoch == view.topology.epoch } ?? true
                 let text = "the topology changed meanwhile; the change may have taken effect"
                 response = .failure(
-                    isDefinite ? error : GrepvineFailure(.conflict, text, isDefinite: false))
+                    isDefinite ? error : GrepvineError(.conflict, text, isDefinite: false))
             }
             changes.removeFirst().change.finish(response, context)
         }
@@ -276,7 +276,7 @@ package struct Rebalancer {
         if !stopping.isEmpty { changes.append(.leave(stopping)) }
         if stopping.count > 1 { changes.append(.leave([stopping[0]])) }
         for change in changes {
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 let next = try view.topology(after: change)
                 for member in view.topology.members
                 where next != nil && next?.member(member.id) == nil {
@@ -319,7 +319,7 @@ package struct Rebalancer {
 }
 
 extension ClusterView {
-    func requireCouncilMajority() throws(GrepvineFailure) {
+    func requireCouncilMajority() throws(GrepvineError) {
         guard !hasCouncilMajority else { return }
         throw Self.refusal(
             "a change needs a majority of the council (\(names(of: topology.council))), and"
@@ -336,7 +336,7 @@ extension Rebalancer {
         after change: TopologyChange?, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Response? {
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             guard let view = try currentView(context, replica) else { return nil }
             if let change { return .topologyReport(try view.report(after: change)) }
             var report = view.report(autoJoin: context.configuration.rebalance.autoJoin)
@@ -350,7 +350,7 @@ extension Rebalancer {
     package func stopCheck(
         of names: [String], _ context: NodeContext, _ replica: LocalReplica
     ) -> Response? {
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             guard let view = try currentView(context, replica) else { return nil }
             return .stopCheck(reasons: try view.reasonsNotToStop(names))
         } catch {
@@ -359,10 +359,12 @@ extension Rebalancer {
     }
 
     private func currentView(_ context: NodeContext, _ replica: LocalReplica)
-        throws(GrepvineFailure) -> ClusterView?
+        throws(GrepvineError) -> ClusterView?
     {
         guard var view = view(context) else { return nil }
-        guard !hasLeft else { throw GrepvineFailure(.notReady, "this node has left the cluster") }
+        guard !hasLeft else {
+            throw GrepvineError.notApplied(.notReady, "this node has left the cluster")
+        }
         // A peer's own report shows a restart sooner than gossip does.
         for peer in context.peers.all where view.reachable.contains(peer.id) {
             if !peer.isReportCurrent || peer.report?.isInSync != true {

@@ -229,7 +229,7 @@ package struct HolderTable {
     private mutating func report(
         _ change: KeyChange, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard change.kind != .absentKeyDeleted,
+        guard change.kind != .absentKeyDeleted, !TagKey.contains(change.key.bytes),
             replica.state(of: change.partition, context).countsForQuorum
         else { return }
         let item: InvalidateMessage.Item =

@@ -140,7 +140,7 @@ extension KeyTracker {
     ) {
         open(id.session, nil, context)
         if let earlier = clients[id.session]?.poll {
-            let failure = GrepvineFailure(
+            let failure = GrepvineError.notApplied(
                 .conflict, "a later poll on this connection replaced this one")
             context.reply(.failure(failure), to: earlier.id)
         }

@@ -42,7 +42,7 @@ package struct RecordView {
     }
 
     /// The lowest `GrepvineContentType` of internal records and collections. A literal can be inlined.
-    package static var firstSpecialType: UInt8 { 11 }
+    package static var firstSpecialType: UInt8 { 10 }
 
     package var partition: Partition { RecordLayout.partition(flags) }
 
@@ -60,14 +60,21 @@ package struct RecordView {
 
     package var expires: Bool { flags & RecordLayout.expires != 0 }
 
-    /// The offset just past the key, where the expiry or the value starts.
+    /// The offset just past the key, where the expiry, the stamp or the value starts.
     private var keyEnd: Int { RecordLayout.headerSize + keyLength }
 
     /// The offset of the value from the start of the record.
     @inline(__always)
     package var valueStart: Int {
         keyEnd + Int((flags & RecordLayout.expires) / RecordLayout.expires) * 8
+            + Int((flags & RecordLayout.isStamped) / RecordLayout.isStamped) * 8
     }
+
+    package var isStamped: Bool { flags & RecordLayout.isStamped != 0 }
+
+    /// The `Record.stamp`; 0 if there is none.
+    @inline(__always)
+    package var stamp: UInt64 { isStamped ? load(valueStart - 8, as: UInt64.self) : 0 }
 
     package var expiry: GrepvineTime? {
         let milliseconds = expiryMilliseconds
@@ -104,9 +111,7 @@ package struct RecordView {
 
     /// The stored size of the full record in bytes, including its newline and padding.
     @inline(__always)
-    package var size: Int {
-        RecordLayout.size(keyLength: keyLength, valueLength: storedLength, expires: expires)
-    }
+    package var size: Int { (valueStart + storedLength + 8) & ~7 }
 
     /// The full encoded record, as it is sent to peers. The record must not be compressed.
     package var encoded: UnsafeRawBufferPointer {
@@ -123,7 +128,7 @@ package struct RecordView {
     package var record: Record {
         Record(
             key: GrepvineKey(Array(key)), version: version, kind: kind, expiry: expiry,
-            contentType: contentType, value: Array(value))
+            contentType: contentType, value: Array(value), stamp: stamp)
     }
 
     /// Returns whether this record's key sorts before the other's in bytewise order.
@@ -168,7 +173,8 @@ package struct RecordView {
         let view = RecordView(start: start)
         // The value and key lengths are below 2³² and 2¹⁶, so the size cannot overflow.
         guard view.keyLength > 0, view.size <= bytes.count, view.hasValidFlags,
-            view.hasValidExpiry, view.hasValidTrailer, isStored || !view.isCompressed
+            view.hasValidExpiry, view.isStamped == (view.stamp != 0), view.hasValidTrailer,
+            isStored || !view.isCompressed
         else { return nil }
         guard Slot(of: view.key.bytes).partition == view.partition else { return nil }
         guard !checkingCRC || view.checksum == RecordWriter.checksum(start, view.contentEnd)

@@ -8,11 +8,12 @@ package enum RecordWriter {
     package struct Source {
         package let key: UnsafeRawBufferPointer
         package var version: GrepvineVersion { didSet { stored = nil } }
-        package let kind: RecordKind
         package let expiry: GrepvineTime?
+        package let kind: RecordKind
         package let contentType: GrepvineContentType
         package let partition: Partition
         package let value: UnsafeRawBufferPointer
+        package let stamp: UInt64
         /// The size of the encoded record, in bytes.
         package let size: Int
         /// The already encoded record, if there is one, so that it can be written with a single
@@ -22,13 +23,16 @@ package enum RecordWriter {
         package init(
             key: UnsafeRawBufferPointer, version: GrepvineVersion, kind: RecordKind,
             expiry: GrepvineTime?,
-            contentType: GrepvineContentType, partition: Partition, value: UnsafeRawBufferPointer
+            contentType: GrepvineContentType, partition: Partition, value: UnsafeRawBufferPointer,
+            stamp: UInt64 = 0
         ) {
             precondition(
                 key.count > 0 && key.count <= GrepvineKey.maxLength && value.count <= UInt32.max,
                 "record size is out of range: key is \(key.count) bytes, value is"
                     + " \(value.count) bytes")
-            precondition(kind == .value || value.isEmpty, "a tombstone must not have a value")
+            precondition(
+                kind == .value || value.isEmpty && stamp == 0,
+                "a tombstone has no value and no stamp")
             self.key = key
             self.version = version
             self.kind = kind
@@ -36,8 +40,10 @@ package enum RecordWriter {
             self.contentType = contentType
             self.partition = partition
             self.value = value
+            self.stamp = stamp
             size = RecordLayout.size(
-                keyLength: key.count, valueLength: value.count, expires: expiry != nil)
+                keyLength: key.count, valueLength: value.count, expires: expiry != nil,
+                isStamped: stamp != 0)
         }
     }
 
@@ -64,13 +70,19 @@ package enum RecordWriter {
         store(source.version.origin, RecordLayout.origin)
         store(UInt16(truncatingIfNeeded: source.key.count), RecordLayout.keyLength)
         store(
-            RecordLayout.flags(source.partition, source.kind, expires: source.expiry != nil),
+            RecordLayout.flags(
+                source.partition, source.kind, expires: source.expiry != nil,
+                isStamped: source.stamp != 0),
             RecordLayout.flags)
         store(source.contentType.rawValue, RecordLayout.contentType)
         copy(source.key, to: destination + RecordLayout.headerSize)
         var end = RecordLayout.headerSize + source.key.count
         if source.expiry != nil {
             store(source.storedExpiry, end)
+            end += 8
+        }
+        if source.stamp != 0 {
+            store(source.stamp, end)
             end += 8
         }
         copy(source.value, to: destination + end)
@@ -107,7 +119,7 @@ extension Record {
                 body(
                     RecordWriter.Source(
                         key: key, version: version, kind: kind, expiry: expiry,
-                        contentType: contentType, partition: partition, value: value))
+                        contentType: contentType, partition: partition, value: value, stamp: stamp))
             }
         }
     }

@@ -1,8 +1,9 @@
 import CLinux
 import GrepvineDistCore
 
-/// Stubs of spilled records. A stub holds the record's header, key and expiry, and the location of
-/// the full record on disk. It stays in memory, so only reads of the value wait for the disk.
+/// Stubs of spilled records. A stub holds the record's header, key, expiry and stamp, and the
+/// location of the full record on disk. It stays in memory, so only reads of the value wait for the
+/// disk.
 extension RecordView {
     /// Whether this is the in-memory stub of a record that was spilled to disk.
     @inline(__always)

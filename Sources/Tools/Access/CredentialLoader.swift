@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineClient
+import Grepvine
 
 /// Reads tokens and passwords from settings, files and the terminal. Its errors name the flag and
 /// never its value, which may be a secret that was given in place of a file name.

@@ -1,10 +1,18 @@
 extension Command {
     package static let bench = Command(
-        "bench", summary: "Benchmark the throughput and latency of a cluster.",
+        "bench", summary: "Compare direct and proxied calls on a cluster.",
         details: [
-            "Benchmarks a cluster through the Swift client in two modes: proxy (all requests go to"
-                + " the first --server) and direct (each request goes to the key's owners). To"
-                + " measure the Redis port, use valkey-benchmark.",
+            "Benchmarks a cluster through the Swift client in two modes: proxy (all calls go to"
+                + " the first --server) and direct (each call goes to the key's owners). The"
+                + " defaults take less than a minute. To measure the Redis port, use"
+                + " valkey-benchmark.",
+            "Throughput is measured in a closed loop, where each of the --clients callers sends"
+                + " its next call as soon as it has a reply. Latency is then measured at the same"
+                + " load in both modes, \(BenchSchedule.loadPercent) % of the slower mode's"
+                + " throughput, in bursts of --clients calls at fixed intervals. A call's latency"
+                + " includes any wait for earlier bursts, but not the lateness of the timer.",
+            "With --rate, only latency is measured. A single --mode without --rate runs only the"
+                + " closed loop, and reports its latency.",
             "The benchmark uses only keys that begin with \(BenchKey.namespace) (after --prefix)."
                 + " It deletes them when it ends, unless --keep-keys is given or it is"
                 + " interrupted. Every run uses the same keys, so the next run deletes those too.",

@@ -1,47 +1,56 @@
 import GrepvineDistCore
 import GrepvineJSON
 
-/// The result of one benchmark case: its operation and the measurements of the round
-/// with the median throughput.
+/// The rounds of one mode at one load. There is at least one.
 struct BenchResult: Sendable {
-    var operation: BenchOperation
-    var mode: BenchMode
-    var round: BenchRoundMeasurements
-    /// The lowest and highest throughput of any round, in operations per second.
-    var slowest: Double
-    var fastest: Double
+    let mode: BenchMode
+    /// The offered load in calls per second; nil for a closed loop.
+    let rate: Int?
+    let rounds: [BenchRoundMeasurements]
 
-    /// `rounds` must not be empty.
-    init(_ operation: BenchOperation, _ mode: BenchMode, _ rounds: [BenchRoundMeasurements]) {
-        self.operation = operation
-        self.mode = mode
-        let sorted = rounds.sorted { $0.operationsPerSecond < $1.operationsPerSecond }
-        round = sorted[sorted.count / 2]
-        slowest = sorted[0].operationsPerSecond
-        fastest = sorted[sorted.count - 1].operationsPerSecond
-        // Bad replies are summed over all rounds, not taken from the median round alone.
-        round.errors = rounds.reduce(0) { $0 + $1.errors }
-        round.misses = rounds.reduce(0) { $0 + $1.misses }
-        round.wrongValues = rounds.reduce(0) { $0 + $1.wrongValues }
+    var throughput: BenchSpread { BenchSpread(rounds.map(\.operationsPerSecond)) }
+
+    /// Returns a quantile of the latency in nanoseconds, which each round has for itself.
+    func latency(_ fraction: Double) -> BenchSpread {
+        BenchSpread(rounds.map { Double($0.latencies.quantile(fraction)) })
     }
 
-    /// True if no reply was an error, a miss or the wrong value.
-    var isErrorFree: Bool { round.errors + round.misses + round.wrongValues == 0 }
+    /// Returns the sum of a count over all rounds.
+    func total(_ count: (BenchRoundMeasurements) -> Int) -> Int { rounds.map(count).reduce(0, +) }
 
     func writeMembers(to json: inout JSONWriter) {
         json.member("mode", mode.rawValue)
-        json.member("test", operation.rawValue)
-        json.member("operations", round.operations)
-        json.member("operations_per_second", round.operationsPerSecond)
-        json.member("slowest_round", slowest)
-        json.member("fastest_round", fastest)
+        json.member("offered_per_second", rate)
+        json.member("operations", total(\.operations))
+        json.member("operations_per_second", throughput.median)
+        json.member("slowest_round", throughput.lowest)
+        json.member("fastest_round", throughput.highest)
         for (name, fraction) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
-            json.member("\(name)_nanoseconds", round.latencies.quantile(fraction))
+            json.member("\(name)_nanoseconds", Int(latency(fraction).median))
         }
-        json.member("max_nanoseconds", round.latencies.maxValue)
-        json.member("misses", round.misses)
-        json.member("errors", round.errors)
-        json.member("wrong", round.wrongValues)
+        json.member("lowest_p95_nanoseconds", Int(latency(0.95).lowest))
+        json.member("highest_p95_nanoseconds", Int(latency(0.95).highest))
+        json.member("max_nanoseconds", rounds.map(\.latencies.maxValue).max())
+        json.member("misses", total(\.misses))
+        json.member("errors", total(\.errors))
+        json.member("wrong", total(\.wrongValues))
     }
+}
 
+/// The values that one figure had in the rounds of a result.
+struct BenchSpread {
+    private let sorted: [Double]
+
+    /// `values` must not be empty.
+    init(_ values: [Double]) { sorted = values.sorted() }
+
+    var lowest: Double { sorted[0] }
+    var highest: Double { sorted[sorted.count - 1] }
+    var median: Double { (sorted[(sorted.count - 1) / 2] + sorted[sorted.count / 2]) / 2 }
+
+    /// Half of the interquartile range, as a fraction of the median.
+    var deviation: Double {
+        let quarter = sorted.count / 4
+        return (sorted[sorted.count - 1 - quarter] - sorted[quarter]) / 2 / max(1, median)
+    }
 }

@@ -20,10 +20,18 @@ struct BenchRoundMeasurements: Sendable {
         elapsed > 0 ? Double(operations) * 1e9 / Double(elapsed) : 0
     }
 
-    /// Counts an unexpected reply and keeps the first one for the report.
-    mutating func recordError(_ error: String) {
-        errors += 1
-        if firstError == nil { firstError = error }
+    /// Counts a call, and keeps the first error for the report. A failed call has no latency,
+    /// because a quick refusal would improve the figures.
+    mutating func record(_ outcome: BenchOutcome, latency: Int64) {
+        switch outcome {
+        case .correct, .counted: break
+        case .miss: misses += 1
+        case .wrongValue: wrongValues += 1
+        case .error(let text):
+            (errors, firstError) = (errors + 1, firstError ?? text)
+            return
+        }
+        latencies.record(latency)
     }
 
     /// Adds the measurements of another concurrent task of the same round.
@@ -34,5 +42,12 @@ struct BenchRoundMeasurements: Sendable {
         wrongValues += other.wrongValues
         firstError = firstError ?? other.firstError
     }
+}
 
+/// How one call of a benchmark ended.
+enum BenchOutcome: Sendable {
+    case correct, miss, wrongValue
+    /// An increment returned this value, which is above the counter's earlier ones.
+    case counted(Int64)
+    case error(String)
 }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineReports
@@ -76,7 +76,7 @@ private struct SyncWaiter {
             // the request errs on the safe side.
             let requestedAt = elapsed
             var report: RepairReport?
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 report = try await client.repair(request, of: memberList.address(of: member))
             } catch {
                 // Waiting helps if a member is down, but not if it refuses the caller.

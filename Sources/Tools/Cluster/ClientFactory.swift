@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 package import GrepvineDistCore
 import GrepvineTransport
 
@@ -70,20 +70,20 @@ package struct ClientFactory: Sendable {
     package func use<Value>(_ body: (GrepvineClient) async throws -> Value) async throws -> Value {
         if let setupError { throw setupError }
         do {
-            return try await withClient(configuration, body)
-        } catch let failure as GrepvineFailure {
+            return try await withGrepvineClient(configuration, body)
+        } catch let failure as GrepvineError {
             throw commandError(failure)
         }
     }
 
-    package func commandError(_ failure: GrepvineFailure) -> CommandError {
+    package func commandError(_ failure: GrepvineError) -> CommandError {
         diagnoseUnreachable(failure) ?? CommandError(failure)
     }
 
     /// Probes up to three seeds after a connection failure and reports what listens there. Returns
     /// nil for other failures, or if a seed may be a Grepvine node.
-    private func diagnoseUnreachable(_ failure: GrepvineFailure) -> CommandError? {
-        let codes: [GrepvineFailure.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
+    private func diagnoseUnreachable(_ failure: GrepvineError) -> CommandError? {
+        let codes: [GrepvineError.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
         guard failure.isDefinite, codes.contains(failure.code) else { return nil }
         let tls = configuration.tls.flatMap { try? TLSContext($0) }
         let probes = configuration.seeds.prefix(3).map { ($0, PortProbe.probe(at: $0, tls: tls)) }
@@ -95,7 +95,7 @@ package struct ClientFactory: Sendable {
 extension CommandError {
     /// Converts a request's failure to a command-line error. If the request may have been applied,
     /// the message says so.
-    init(_ failure: GrepvineFailure) {
+    init(_ failure: GrepvineError) {
         let message = failure.isDefinite ? failure.message : failure.indefinite.message
         let isUnreachable = failure.code == .disconnected || failure.code == .unreachable
         self.init("\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineSearch
 
@@ -101,7 +101,14 @@ struct BulkKeyDeleter {
 
     mutating func run(_ pages: inout KeyPager, _ client: GrepvineClient) async throws {
         while !pages.isFinished, abortError == nil {
-            await run(try await pages.next(client), client)
+            do {
+                await run(try await pages.next(KeyOperations(client)), client)
+            } catch {
+                guard deleted > 0 || !failures.isEmpty else { throw error }
+                let failure = GrepvineError(callError: error)
+                let cause = "\(deleted) keys were deleted, then listing failed: \(failure.cause)"
+                throw GrepvineError(failure.code, cause: cause, outcome: .partial)
+            }
         }
     }
 
@@ -114,7 +121,7 @@ struct BulkKeyDeleter {
             do {
                 try await delete(batch, client)
             } catch {
-                for key in batch { record(key, .failure(GrepvineFailure(callError: error))) }
+                for key in batch { record(key, .failure(GrepvineError(callError: error))) }
             }
         }
     }
@@ -122,15 +129,19 @@ struct BulkKeyDeleter {
     private mutating func delete(_ keys: ArraySlice<GrepvineKey>, _ client: GrepvineClient)
         async throws
     {
+        let keyspace = client.bytes.with(consistency: level)
         if let version, let key = keys.first {
-            let receipt = try await client.delete(key, consistency: level, retrying: version)
+            let receipt = try await keyspace.delete(key, retrying: version)
             return record(key, .success(receipt.existed))
         }
-        let outcomes = try await client.delete(keys, consistency: level)
-        for key in keys { if let result = outcomes[key] { record(key, result.map(\.existed)) } }
+        let outcomes = try await keyspace.delete(keys)
+        for key in keys {
+            if let receipt = outcomes.receipts[key] { record(key, .success(receipt.existed)) }
+            if let error = outcomes.errors[key] { record(key, .failure(error)) }
+        }
     }
 
-    private mutating func record(_ key: GrepvineKey, _ result: Result<Bool, GrepvineFailure>) {
+    private mutating func record(_ key: GrepvineKey, _ result: Result<Bool, GrepvineError>) {
         switch result {
         case .success(let existed): deleted += existed ? 1 : 0
         case .failure(let failure):
@@ -151,7 +162,7 @@ struct BulkKeyDeleter {
             console.warn("\(key): \(commandError.message)")
         }
         if failures.count > Self.maxListedFailures {
-            console.warn("\(failures.count - Self.maxListedFailures) more keys were not deleted")
+            console.warn("\(failures.count - Self.maxListedFailures) more keys failed")
         }
         return abortError == nil ? .partial : .unreachable
     }

@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 package import GrepvineDistCore
 
 /// Lists and reads the selected keys for `backup create`, `export` and `keys --long`, and retries
@@ -31,14 +31,16 @@ package struct EntryReader {
     /// prevent the other keys from being read.
     package mutating func next(
         _ client: GrepvineClient
-    ) async throws(GrepvineFailure) -> [(
-        key: GrepvineKey, result: Result<GrepvineEntry, GrepvineFailure>
+    ) async throws(GrepvineError) -> [(
+        key: GrepvineKey, result: Result<StoredEntry, GrepvineError>
     )] {
         if unread.isEmpty { unread = try await nextPage(client)[...] }
         retryLimit = .seconds(30)
         let (batch, level) = (unread.prefix(batchSize), self.level)
-        let results = try await RetryPolicy(limit: retryLimit).run { () throws(GrepvineFailure) in
-            try await GrepvineFailure.catching { try await Self.read(batch, level, client) }
+        let results = try await RetryPolicy(limit: retryLimit).run { () throws(GrepvineError) in
+            try await GrepvineError.catching {
+                try await Self.read(batch, KeyOperations(client, consistency: level))
+            }
         }
         unread.removeFirst(batch.count)
         let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
@@ -51,29 +53,29 @@ package struct EntryReader {
         }
     }
 
-    private mutating func nextPage(_ client: GrepvineClient) async throws(GrepvineFailure)
+    private mutating func nextPage(_ client: GrepvineClient) async throws(GrepvineError)
         -> [GrepvineKey]
     {
         let (before, policy) = (pages, RetryPolicy(limit: retryLimit))
-        return try await policy.run { () throws(GrepvineFailure) in
+        return try await policy.run { () throws(GrepvineError) in
             pages = before
-            return try await GrepvineFailure.catching { try await pages.next(client) }
+            return try await GrepvineError.catching { try await pages.next(KeyOperations(client)) }
         }
     }
 
     private static func read(
-        _ keys: ArraySlice<GrepvineKey>, _ level: GrepvineConsistency, _ client: GrepvineClient
-    ) async throws -> [GrepvineKey: Result<GrepvineEntry, GrepvineFailure>] {
+        _ keys: ArraySlice<GrepvineKey>, _ operations: KeyOperations
+    ) async throws -> [GrepvineKey: Result<StoredEntry, GrepvineError>] {
         do {
-            return try await client.get(keys, consistency: level).mapValues { .success($0) }
-        } catch let failure as GrepvineFailure where failure.affectsOneKey {
+            return try await operations.entries(of: Array(keys)).mapValues { .success($0) }
+        } catch let failure as GrepvineError where failure.affectsOneKey {
             // Find the affected keys by reading each key alone.
         }
-        var results: [GrepvineKey: Result<GrepvineEntry, GrepvineFailure>] = [:]
+        var results: [GrepvineKey: Result<StoredEntry, GrepvineError>] = [:]
         for key in keys {
             do {
-                results[key] = try await client.get(key, consistency: level).map { .success($0) }
-            } catch let failure as GrepvineFailure where failure.affectsOneKey {
+                results[key] = try await operations.entry(of: key).map { .success($0) }
+            } catch let failure as GrepvineError where failure.affectsOneKey {
                 results[key] = .failure(failure)
             }
         }
@@ -81,7 +83,7 @@ package struct EntryReader {
     }
 }
 
-extension GrepvineFailure {
+extension GrepvineError {
     /// Whether a read failed because of the key's value, and not because of the cluster.
     fileprivate var affectsOneKey: Bool { [.conflict, .dataLoss, .badResponse].contains(code) }
 }

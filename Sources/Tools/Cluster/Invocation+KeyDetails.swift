@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineJSON
@@ -32,7 +32,7 @@ extension Invocation {
     }
 }
 
-extension GrepvineEntry {
+extension StoredEntry {
     fileprivate func row(_ key: GrepvineKey, _ isJSON: Bool) -> [UInt8] {
         let ttl: Duration? = StoredValue(self).expiry.map { max(.zero, $0 - SystemClock.wall()) }
         var bytes: [UInt8] = []

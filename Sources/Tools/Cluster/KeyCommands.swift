@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineJSON
@@ -19,7 +19,8 @@ extension Command {
         let level = invocation.values[.consistency]
         let version = try invocation.values.version(.atLeast)
         let entry = try await invocation.cluster.use {
-            try await $0.get(invocation.key, consistency: level, atLeast: version)
+            try await KeyOperations($0, consistency: level).entry(
+                of: invocation.key, atLeast: version)
         }
         guard var entry else { return invocation.reportNotFound() }
         let encodings: GrepEncodings =
@@ -57,10 +58,9 @@ extension Command {
                     + " differ; send a new write instead")
         }
         let receipt = try await invocation.cluster.allowingValueSize(value.count).use {
-            try await $0.set(
-                invocation.key, value, contentType: values[.contentType],
-                expiration: expiration, consistency: values[.consistency],
-                retrying: version)
+            try await $0.keyspace(of: [UInt8].self, contentType: values[.contentType])
+                .with(consistency: values[.consistency])
+                .set(invocation.key, value, expiration: expiration, retrying: version)
         }
         let report = JSONWriter.line { json in
             json.member("version", "\(receipt.version)")
@@ -76,15 +76,12 @@ extension Command {
         summary: "Print the time to live of a key in seconds, or `never`."
     ) { invocation in
         let level = invocation.values[.consistency]
-        let time = try await invocation.cluster.use { client in
-            try await client.timeToLive(of: invocation.key, level) { StoredValue($0).expiry }
+        let found = try await invocation.cluster.use {
+            try await KeyOperations($0, consistency: level).timedEntry(of: invocation.key)
         }
-        switch time {
-        case .absent: return invocation.reportNotFound()
-        case .unlimited: invocation.console.output.write("never\n")
-        case .remaining(let time):
-            invocation.console.output.write(EntryFormatter.seconds(time) + "\n")
-        }
+        guard let (entry, now) = found else { return invocation.reportNotFound() }
+        let time = StoredValue(entry).expiry.map { EntryFormatter.seconds(max(.zero, $0 - now)) }
+        invocation.console.output.write((time ?? "never") + "\n")
         return .success
     }
 
@@ -102,12 +99,9 @@ extension Command {
                     + " ms, s, m, h or d, at most "
                     + limit)
         }
-        let receipt = try await invocation.cluster.use { client in
-            if let time {
-                try await client.expire(invocation.key, after: time, consistency: level)
-            } else {
-                try await client.persist(invocation.key, consistency: level)
-            }
+        let receipt = try await invocation.cluster.use {
+            try await $0.bytes.with(consistency: level)
+                .setExpiration(of: invocation.key, to: time.map { .after($0) } ?? .never)
         }
         return receipt.existed ? .success : invocation.reportNotFound()
     }
@@ -157,7 +151,7 @@ enum ValueArgumentReader {
 enum EntryFormatter {
     /// Returns the entry as one line of JSON. A key or value that is not UTF-8 is encoded in
     /// Base64.
-    static func json(_ entry: GrepvineEntry, of key: GrepvineKey, encodings: GrepEncodings = [])
+    static func json(_ entry: StoredEntry, of key: GrepvineKey, encodings: GrepEncodings = [])
         -> [UInt8]
     {
         var bytes: [UInt8] = []

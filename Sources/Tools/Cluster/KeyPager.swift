@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 package import GrepvineDistCore
 
 extension GrepQuery {
@@ -68,7 +68,7 @@ extension Command {
         var count = 0
         let outcome = try await invocation.cluster.use { client in
             while !pages.isFinished, !output.isClosed {
-                let keys = try await pages.next(client)
+                let keys = try await pages.next(KeyOperations(client))
                 count += keys.count
                 if !counts { for key in keys { output.write(bytes: key.bytes + [end]) } }
             }

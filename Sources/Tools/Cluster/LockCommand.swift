@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 
@@ -31,7 +31,9 @@ extension Command {
                         return try await runChildProcess(commandLine)
                     }
                 }
-            } catch let failure as GrepvineFailure where failure.code == .conflict {
+            } catch let failure as GrepvineError
+                where [.conflict, .leaseLost].contains(failure.code)
+            {
                 invocation.console.warn(failure.message)
                 return .negative
             }

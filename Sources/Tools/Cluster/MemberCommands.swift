@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineReports
@@ -14,7 +14,7 @@ extension Command {
         ]
     ) { invocation in
         let console = invocation.console
-        let members = try await invocation.cluster.use { try await $0.members() }
+        let members = try await invocation.cluster.use { try await $0.memberStatuses() }
         let color = console.usesColor(invocation.values[.color])
         invocation.print(
             MemberFormatter.table(members, invocation.layout, color: color),
@@ -44,7 +44,7 @@ enum MemberFormatter {
     ]
 
     static func table(
-        _ members: [GrepvineMember], _ layout: TextLayout = .standard, color: Bool = false
+        _ members: [MemberStatus], _ layout: TextLayout = .standard, color: Bool = false
     ) -> String {
         let rows = members.map { member in
             [
@@ -70,7 +70,7 @@ enum MemberFormatter {
 
     private static func port(_ number: UInt16) -> String { number == 0 ? "-" : "\(number)" }
 
-    private static func colorCode(_ liveness: GrepvineMember.Liveness) -> Int {
+    private static func colorCode(_ liveness: MemberStatus.Liveness) -> Int {
         switch liveness {
         case .alive: 32
         case .suspect: 33

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineReports
 
@@ -6,27 +6,27 @@ extension MemberList {
     /// Asks any seed or, if that fails because the seeds have left the cluster or are down, the
     /// members of an earlier list.
     static func fetch(_ client: GrepvineClient, after earlier: MemberList? = nil)
-        async throws(GrepvineFailure)
+        async throws(GrepvineError)
         -> MemberList
     {
         do {
-            return MemberList(try await client.topology(), try await client.members())
+            return MemberList(try await client.topology(), try await client.memberStatuses())
         } catch {
             for member in earlier?.members ?? [] {
                 if let topology = try? await client.topology(of: member.address),
-                    let statuses = try? await client.members(of: member.address)
+                    let statuses = try? await client.memberStatuses(of: member.address)
                 {
                     return MemberList(topology, statuses)
                 }
             }
-            throw GrepvineFailure(callError: error)
+            throw GrepvineError(callError: error)
         }
     }
 
     /// The address at which to query a member; nil to use the node that the client is connected to.
     /// A single node that listens on all interfaces advertises a loopback address, which is wrong
     /// on any other machine.
-    func address(of member: GrepvineMember) -> GrepvineAddress? {
+    func address(of member: MemberStatus) -> GrepvineAddress? {
         topology.members.count == 1 && nonMembers.isEmpty ? nil : member.address
     }
 

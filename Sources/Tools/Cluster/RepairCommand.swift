@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineReports
@@ -39,7 +39,7 @@ private struct RepairMonitor {
     let request: RepairRequest
     let console: Console
     private let startedAt = ContinuousClock.now
-    var nodes: [(member: GrepvineMember, report: RepairReport)] = []
+    var nodes: [(member: MemberStatus, report: RepairReport)] = []
     var throttle = ProgressThrottle()
     /// Whether a live member failed to return its repair report.
     var isMissingReplies = false
@@ -52,7 +52,7 @@ private struct RepairMonitor {
                 console.warn("skipped \(member.name), whose state is \(member.liveness)")
                 continue
             }
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 let address = memberList.address(of: member)
                 nodes.append((member, try await client.repair(request, of: address)))
             } catch {
@@ -68,7 +68,7 @@ private struct RepairMonitor {
     /// Whether a request failed only because the member does not own the requested partition, has
     /// not heard of its admission yet, or has left the cluster since `memberList` was fetched.
     private func hasNothingToRepair(
-        _ member: GrepvineMember, after failure: GrepvineFailure, _ memberList: MemberList
+        _ member: MemberStatus, after failure: GrepvineError, _ memberList: MemberList
     ) async -> Bool {
         let isJoining = memberList.topology.member(member.id)?.state == .joining
         if failure.code == .notOwner || failure.code == .notReady && isJoining { return true }
@@ -87,7 +87,7 @@ private struct RepairMonitor {
             try await Task.sleep(for: .milliseconds(500))
             let statusRequest = RepairRequest(partition: request.partition)
             for (index, node) in nodes.enumerated().reversed() {
-                do throws(GrepvineFailure) {
+                do throws(GrepvineError) {
                     nodes[index].report = try await client.repair(
                         statusRequest, of: memberList.address(of: node.member))
                 } catch {

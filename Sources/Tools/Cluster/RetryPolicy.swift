@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 
@@ -9,11 +9,13 @@ struct RetryPolicy: Sendable {
     /// Ends the retries early, for example after SIGINT.
     var isStopped: @Sendable () -> Bool = { false }
 
-    /// Runs `attempt` until it succeeds, and throws its last failure otherwise.
-    func run<Value>(_ attempt: () async throws(GrepvineFailure) -> Value)
-        async throws(GrepvineFailure) -> Value
+    /// Runs `attempt` until it succeeds, and throws its last failure otherwise. That is indefinite
+    /// if any attempt may have been applied.
+    func run<Value>(_ attempt: () async throws(GrepvineError) -> Value)
+        async throws(GrepvineError) -> Value
     {
         var deadline: Instant?
+        var earlier: GrepvineError?
         var backoff = Backoff(from: .milliseconds(40), to: .milliseconds(1280))
         while true {
             do {
@@ -23,8 +25,9 @@ struct RetryPolicy: Sendable {
                 let end = deadline ?? now + limit
                 deadline = end
                 guard error.isRetryable, now < end, !isStopped(), !Task.isCancelled else {
-                    throw error
+                    throw error.following(earlier)
                 }
+                earlier = error.following(earlier)
             }
             try? await Task.sleep(for: backoff.next().jittered(by: 0.5))
         }
@@ -32,18 +35,23 @@ struct RetryPolicy: Sendable {
 
     /// Runs `attempt` up to `attempts` times, while it fails in a way that `isTransient` accepts.
     static func run<Value>(
-        attempts: Int, while isTransient: (GrepvineFailure) -> Bool,
+        attempts: Int, while isTransient: (GrepvineError) -> Bool,
         _ attempt: () async throws -> Value
-    ) async throws(GrepvineFailure) -> Value {
+    ) async throws(GrepvineError) -> Value {
         var backoff = Backoff(from: .milliseconds(100), to: .seconds(2))
-        for _ in 1..<attempts {
-            do throws(GrepvineFailure) {
-                return try await GrepvineFailure.catching { try await attempt() }
+        var remaining = attempts
+        var earlier: GrepvineError?
+        while true {
+            do throws(GrepvineError) {
+                return try await GrepvineError.catching { try await attempt() }
             } catch {
-                guard isTransient(error), !Task.isCancelled else { throw error }
+                remaining -= 1
+                guard remaining > 0, isTransient(error), !Task.isCancelled else {
+                    throw error.following(earlier)
+                }
+                earlier = error.following(earlier)
             }
             try? await Task.sleep(for: backoff.next())
         }
-        return try await GrepvineFailure.catching { try await attempt() }
     }
 }

@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 package import GrepvineDistCore
 import GrepvineGossip
 package import GrepvineJSON

@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 package import GrepvineDistCore
 package import GrepvineReports
 
@@ -13,7 +13,7 @@ extension Command {
         ]
     ) { invocation in
         let health = try await invocation.cluster.use { client in
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 return try await ClusterHealth.query(client)
             } catch {
                 guard error.code == .notReady else { throw error }
@@ -26,7 +26,7 @@ extension Command {
 }
 
 extension ClusterHealth {
-    package static func query(_ client: GrepvineClient) async throws(GrepvineFailure)
+    package static func query(_ client: GrepvineClient) async throws(GrepvineError)
         -> ClusterHealth
     {
         let memberList = try await MemberList.fetch(client)
@@ -50,13 +50,13 @@ extension ClusterHealth {
 
     /// Queries one member's health.
     private static func query(
-        _ member: GrepvineMember, at address: GrepvineAddress?, _ client: GrepvineClient
+        _ member: MemberStatus, at address: GrepvineAddress?, _ client: GrepvineClient
     ) async
         -> MemberHealth
     {
         var node = MemberHealth(member: member)
         guard node.isWorthAsking else { return node }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             node.health = try await client.health(of: address)
             node.repair = try await client.repair(of: address)
             node.settings = try await client.settings(of: address)

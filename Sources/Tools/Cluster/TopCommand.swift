@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineReports
 
@@ -29,8 +29,8 @@ extension Invocation {
                 let pause: Duration = max(.seconds(60), start.duration(to: .now) * 50)
                 (walk, nextWalk) = (latest, start + pause)
             }
-            let top = GrepvineTop(latest, prefix: prefix)
-            let text = top.rateTable + GrepvineTop(walk, prefix: prefix).sizeTables
+            let top = TopKeys(latest, prefix: prefix)
+            let text = top.rateTable + TopKeys(walk, prefix: prefix).sizeTables
             if isLive { console.output.write("\u{1b}[H\u{1b}[2J") }
             console.output.write(values[.json] ? top.json : text)
             let (isWritten, warning) = (console.output.flush(), walk.warning ?? latest.warning)
@@ -41,7 +41,7 @@ extension Invocation {
     }
 }
 
-extension GrepvineTop {
+extension TopKeys {
     fileprivate var rateTable: String {
         let rows = hot.map { key, rate, share -> [String] in
             [Self.name(key), Self.rounded(rate), Self.rounded(share * 100) + "%"]

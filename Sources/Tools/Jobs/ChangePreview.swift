@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineJSON
 
@@ -109,7 +109,7 @@ struct ChangePreview {
         var pages = try KeyPager(values, fromAllOwners: true, contentType: type)
         var matches = Matches()
         while !pages.isFinished {
-            let keys = try await pages.next(client)
+            let keys = try await pages.next(KeyOperations(client))
             matches.count += keys.count
             if matches.keys.isEmpty { matches.keys = Array(keys.prefix(maxKeys)) }
         }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 
 /// The commands that show and cancel jobs, and `compact`.

@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 
 /// Polls a job and shows its progress until it has finished.

@@ -62,16 +62,16 @@ extension Setting {
         "How requests are routed: proxy sends all through one node, direct sends each to the "
             + "key's replicas.")
     static let test = Flag<[BenchOperation]>(
-        flag: "test", .list(.choice(of: BenchOperation.self)), default: .text("get,set,incr"),
+        flag: "test", .list(.choice(of: BenchOperation.self)), default: .text("get,set"),
         .load,
         for: ["bench"],
         "Commands to run in the benchmark: get, set or incr, which increments "
             + "the keys \(BenchKey.namespace)counter:0 and so on.")
-    package static let clients = Flag<Int>(
-        flag: "clients", .integer(1...10_000), default: .text("50"), .load, for: ["bench"],
-        "Number of concurrent requests.")
+    package static let clients = Flag<[Int]>(
+        flag: "clients", .list(.integer(1...10_000)), default: .text("4,16,50"), .load,
+        for: ["bench"], "Numbers of concurrent calls, each of which is measured separately.")
     package static let benchKeys = Flag<Int>(
-        flag: "keys", .integer(1...100_000_000), default: .text("1000000"), .load, for: ["bench"],
+        flag: "keys", .integer(1...100_000_000), default: .text("10000"), .load, for: ["bench"],
         "Number of keys, loaded first and then picked uniformly at random.")
     package static let benchPrefix = Flag<String>(
         flag: "prefix", .text("TEXT"), default: .text(""), .load, for: ["bench"],
@@ -80,15 +80,15 @@ extension Setting {
         flag: "size", .integer(1...(1 << 20)), default: .text("64"), .load, for: ["bench"],
         "Size of each value, in bytes.")
     package static let seconds = Flag<Int>(
-        flag: "seconds", .integer(1...3600), default: .text("2"), .load, for: ["bench"],
-        "Duration of one benchmark round, in seconds.")
+        flag: "seconds", .integer(1...3600), default: .text("1"), .load, for: ["bench"],
+        "Duration of one round in seconds, which its modes and loads share equally.")
     static let rounds = Flag<Int>(
-        flag: "rounds", .integer(1...100), default: .text("5"), .load, for: ["bench"],
-        "Number of benchmark rounds; the median is reported.")
-    static let benchRate = Flag<Int?>(
+        flag: "rounds", .integer(1...100), default: .text("7"), .load, for: ["bench"],
+        "Number of rounds; their median and spread are reported.")
+    package static let benchRate = Flag<Int?>(
         flag: "rate", .integer(1...100_000_000), .load, for: ["bench"],
-        "Schedule this many requests per second, and"
-            + " measure latency from each scheduled send time. Default: no rate limit.")
+        "Measure only latency, at this many calls per second. Default when both modes run:"
+            + " \(BenchSchedule.loadPercent) % of the slower one's throughput.")
     package static let benchPatterns = Flag<[String]>(
         flag: "grep", .repeated(.text("PATTERN")), .load, for: ["bench"],
         "Benchmark grep with this pattern on the cluster's existing data, one query"

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 
 /// Polls the cluster for topology reports. It stays with one node, and turns to the other members
@@ -13,6 +13,8 @@ struct TopologyWatcher {
     private var addresses: [GrepvineAddress]
     /// The newest topology seen. A node that reports an older one is passed over.
     private var newest: Topology?
+    /// Whether the cluster has accepted a change, which a later failure does not undo.
+    private var hasSubmitted = false
 
     private static let pollInterval = Duration.milliseconds(200)
     /// How long a wait continues while no node replies.
@@ -37,8 +39,8 @@ struct TopologyWatcher {
     }
 
     /// Returns the report of the first node that has a current one.
-    mutating func fetch() async throws(GrepvineFailure) -> TopologyReport {
-        var failure = GrepvineFailure(.unreachable, "no node has replied")
+    mutating func fetch() async throws(GrepvineError) -> TopologyReport {
+        var failure = GrepvineError.notApplied(.unreachable, "no node has replied")
         for address in addresses {
             do {
                 let report = try await client.topologyReport(of: address, timeout: requestTimeout)
@@ -46,7 +48,7 @@ struct TopologyWatcher {
                 if let newest,
                     topology.clusterID != newest.clusterID || topology.epoch < newest.epoch
                 {
-                    failure = GrepvineFailure(
+                    failure = GrepvineError.notApplied(
                         .stale, "\(address) does not have the current topology")
                     continue
                 }
@@ -64,11 +66,11 @@ struct TopologyWatcher {
     }
 
     /// Sends a change to the node that replied last, whose view the caller has seen.
-    mutating func submit(_ change: TopologyChange) async throws(GrepvineFailure) -> Topology {
+    mutating func submit(_ change: TopologyChange) async throws(GrepvineError) -> Topology {
         // The node gives up first, and says whether the change may still take effect.
         let topology = try await client.change(
             topology: change, at: addresses.first, timeout: Self.maxSilence)
-        newest = topology
+        (newest, hasSubmitted) = (topology, true)
         return topology
     }
 
@@ -111,14 +113,16 @@ struct TopologyWatcher {
 
     /// Like `fetch`, but returns nil after a failure that may pass.
     private mutating func fetchIfAvailable(silentSince: Duration, hasReport: Bool)
-        async throws(GrepvineFailure) -> TopologyReport?
+        async throws(GrepvineError) -> TopologyReport?
     {
         do {
             return try await fetch()
         } catch {
             let isFirstContact = newest == nil && error.code != .notReady
             let limit = isFirstContact ? Self.startupTime : Self.maxSilence
-            guard elapsed - silentSince < limit, hasReport || !isExpired else { throw error }
+            guard elapsed - silentSince < limit, hasReport || !isExpired else {
+                throw hasSubmitted ? error.indefinite : error
+            }
             return nil
         }
     }

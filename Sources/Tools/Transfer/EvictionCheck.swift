@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 import GrepvineDistCore
 
 /// Detects evictions during a bulk write by comparing the members' counters before and after it.
@@ -60,7 +60,7 @@ package struct EvictionCheck: Sendable {
     private static func sample(_ client: GrepvineClient, after earlier: Sample?) async -> Sample {
         var result = Sample()
         let topology: Topology
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             topology = try await client.topology()
         } catch {
             guard earlier?.mayEvict != false else { return Sample(mayEvict: false) }
@@ -73,14 +73,14 @@ package struct EvictionCheck: Sendable {
         for member in topology.members {
             // A single node may advertise a loopback address.
             let address: GrepvineAddress? = topology.members.count == 1 ? nil : member.address
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 result.counts[member.id] = try await client.health(of: address).evictions
             } catch {
                 result.failures[member.id] = "\(member.name): \(error.cause)"
             }
         }
         // Without this list, no member is excused as down.
-        for status in (try? await client.members()) ?? [] {
+        for status in (try? await client.memberStatuses()) ?? [] {
             result.bootEpochs[status.id] = status.bootEpoch
             if status.liveness != .alive { result.down.insert(status.id) }
         }

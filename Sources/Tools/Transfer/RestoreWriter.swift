@@ -1,4 +1,4 @@
-package import GrepvineClient
+package import Grepvine
 package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineJSON
@@ -20,16 +20,15 @@ package struct RestoreWriter {
     }
 
     /// Writes a value, and returns the reason if that fails.
-    package func failure(writing value: StoredValue, to key: GrepvineKey) async -> GrepvineFailure?
-    {
+    package func failure(writing value: StoredValue, to key: GrepvineKey) async -> GrepvineError? {
         guard !value.contentType.isInternal else {
-            return GrepvineFailure(
+            return GrepvineError.notApplied(
                 .badRequest, "the backup has it as a chunk or another internal record")
         }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             let isCollection = value.contentType.isCollection
             if !isCollection || value.bytes.count <= Self.maxPlainSize {
-                do throws(GrepvineFailure) {
+                do throws(GrepvineError) {
                     try await set(key, to: value)
                     return nil
                 } catch {
@@ -48,9 +47,9 @@ package struct RestoreWriter {
     /// this key or value, and throws a failure that other keys would meet too.
     func rejection(
         writing value: StoredValue, to key: GrepvineKey, _ retries: RetryPolicy
-    ) async throws(GrepvineFailure) -> GrepvineFailure? {
-        do throws(GrepvineFailure) {
-            try await retries.run { () throws(GrepvineFailure) in
+    ) async throws(GrepvineError) -> GrepvineError? {
+        do throws(GrepvineError) {
+            try await retries.run { () throws(GrepvineError) in
                 if let failure = await failure(writing: value, to: key) { throw failure }
             }
             return nil
@@ -62,7 +61,7 @@ package struct RestoreWriter {
         }
     }
 
-    private func set(_ key: GrepvineKey, to value: StoredValue) async throws(GrepvineFailure) {
+    private func set(_ key: GrepvineKey, to value: StoredValue) async throws(GrepvineError) {
         let (bytes, expiry) = value.recordContents
         try await client.setWithRetries(
             key, bytes, value.contentType, expiration: expiry.map(GrepvineExpiration.at) ?? .never,
@@ -71,11 +70,12 @@ package struct RestoreWriter {
 
     /// Uploads a collection, from the beginning after each failure. If it gives up, it deletes the
     /// parts that it has written.
-    private func upload(_ value: StoredValue, to key: GrepvineKey) async throws(GrepvineFailure) {
+    private func upload(_ value: StoredValue, to key: GrepvineKey) async throws(GrepvineError) {
         var isPartial = false
+        var earlier: GrepvineError?
         for partSize in Self.partSizes {
             let upload = CollectionUpload(value, to: key, partSize: partSize)
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 var checkpoint: Int64 = 0
                 for part in 0..<upload.partCount {
                     checkpoint = try await send(
@@ -84,27 +84,31 @@ package struct RestoreWriter {
                 }
                 return
             } catch {
+                // The first part has replaced the key's old value.
+                let failure = isPartial ? error.indefinite : error.following(earlier)
+                earlier = failure
                 if error.isRetryable, partSize != Self.partSizes.last { continue }
                 // If this fails too, the partial collection expires.
-                if isPartial { _ = try? await client.delete(key) }
-                throw error
+                if isPartial { _ = try? await client.bytes.delete(key) }
+                throw failure
             }
         }
     }
 
     /// Sends one part and returns its checkpoint. Only a part that was certainly not applied is
     /// sent again.
-    private func send(_ part: AtomicCommand, on key: GrepvineKey) async throws(GrepvineFailure)
+    private func send(_ part: AtomicCommand, on key: GrepvineKey) async throws(GrepvineError)
         -> Int64
     {
-        func isTransient(_ failure: GrepvineFailure) -> Bool {
+        func isTransient(_ failure: GrepvineError) -> Bool {
             failure.isRetryable && failure.isDefinite && failure.code != .timedOut
         }
         let reply = try await RetryPolicy.run(attempts: 5, while: isTransient) {
-            try await client.execute(part, on: key, nil).reply
+            try await KeyOperations(client).execute(part, on: key).reply
         }
         if case .integer(let checkpoint) = reply { return checkpoint }
-        throw GrepvineFailure(.conflict, "the collection was changed while it was being restored")
+        throw GrepvineError.notApplied(
+            .conflict, "the collection was changed while it was being restored")
     }
 }
 

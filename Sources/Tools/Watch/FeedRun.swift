@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineReports
 
@@ -80,7 +80,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
             end = try await read(FeedReader(client, query, retryFor: values[.feedRetry]))
         } catch is CancellationError {
             end = .stopped
-        } catch let failure as GrepvineFailure {
+        } catch let failure as GrepvineError {
             try handOverCursor()
             throw failure
         }
@@ -182,7 +182,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     }
 }
 
-extension GrepvineGap {
+extension FeedGap {
     fileprivate var explanation: String {
         let cause =
             switch reason {

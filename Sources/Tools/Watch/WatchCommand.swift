@@ -44,7 +44,7 @@ struct ChangePrinter: FeedPrinter {
         }
         switch event {
         case .change(let change):
-            bytes += "\(change.kind.rawValue)\t\(change.version)".utf8
+            bytes += "\(change.kind)\t\(change.version)".utf8
             for field in [change.key.bytes, change.value].compactMap(\.self) {
                 bytes.append(UInt8(ascii: "\t"))
                 Self.appendEscaped(field, to: &bytes)

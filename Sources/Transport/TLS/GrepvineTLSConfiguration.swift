@@ -3,25 +3,17 @@ import CPOSIX
 /// The PEM files with which a node or a client uses TLS.
 public struct GrepvineTLSConfiguration: Hashable, Sendable {
     /// The certificates of the authorities (CAs) to trust. The system's are not consulted.
-    public var caFile: String
+    package var caFile: String
     /// The certificate to present, followed by its intermediates. Optional for a client.
-    public var certificateFile: String?
+    package var certificateFile: String?
     /// The unencrypted private key of `certificateFile`.
-    public var keyFile: String?
+    package var keyFile: String?
 
     /// Names the files. They are read when the node or the client starts.
     public init(caFile: String, certificateFile: String? = nil, keyFile: String? = nil) {
         self.caFile = caFile
         self.certificateFile = certificateFile
         self.keyFile = keyFile
-    }
-
-    /// A node's files in a directory that `grepvine certs create` wrote: `ca.pem`, `node.pem` and
-    /// `node-key.pem`.
-    public static func node(directory: String) -> Self {
-        Self(
-            caFile: directory + "/ca.pem", certificateFile: directory + "/node.pem",
-            keyFile: directory + "/node-key.pem")
     }
 
     /// A client's files in a directory that `grepvine certs create` wrote: `ca.pem`, and the

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineServer
 import GrepvineTools
@@ -21,7 +21,7 @@ extension Command {
         let began = SystemClock.now().wall
         var writer = try BackupWriter(directory)
         var progress = TransferProgress("keys", on: console)
-        var unreadable: [(key: GrepvineKey, failure: GrepvineFailure)] = []
+        var unreadable: [(key: GrepvineKey, failure: GrepvineError)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
         try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in

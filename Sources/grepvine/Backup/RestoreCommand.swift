@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineSearch

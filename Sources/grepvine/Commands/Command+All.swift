@@ -5,7 +5,7 @@ extension Command {
     static let all: [Command] = everyday + groups.flatMap(\.commands)
 
     static let everyday: [Command] = [
-        .dev, .serve, .get, .set, .del, .keys, .grep, .importDocuments, .status,
+        .dev, .serve, .get, .set, .del, .keys, .grep, .importDocuments, .status, .bench,
     ]
 
     static let groups: [(title: String, commands: [Command])] = [
@@ -30,9 +30,7 @@ extension Command {
         .tokenList, .tokenRevoke, .keyringGenerate, .keyringList, .keyringAdd, .keyringUse,
         .keyringRemove,
     ]
-    private static let testing: [Command] = [
-        .bench, .chaosSet, .chaosPartition, .chaosShow, .chaosHeal,
-    ]
+    private static let testing: [Command] = [.chaosSet, .chaosPartition, .chaosShow, .chaosHeal]
 
     /// The paragraph that marks a tool for testing; empty for other commands.
     var stabilityNote: [String] {

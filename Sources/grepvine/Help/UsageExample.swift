@@ -41,7 +41,7 @@ extension Command {
             .addedPrefix, .keyField, .importTTL, .consistency, .restart, .from, .migrationOverwrite,
             .migrationDryRun, .json, .server, .tlsDir,
         ],
-        "bench": [.mode, .clients, .benchKeys, .seconds, .benchPatterns, .server],
+        "bench": [.mode, .clients, .benchRate, .benchKeys, .seconds, .benchPatterns, .server],
     ]
 
     /// The arguments after `grepvine` in shell syntax, with an explanation. An argument that
@@ -154,7 +154,8 @@ extension Command {
         "chaos partition --peer n3 --for 30s": "block traffic to and from n3 for 30 seconds",
         "chaos show": "list the active faults",
         "chaos heal": "remove all faults",
-        "bench --clients 16": "compare proxy and direct routing on a cluster",
+        "bench": "compare proxy and direct routing on a cluster",
+        "bench --clients 8 --rate 5000": "compare only latency, at 5,000 calls a second",
         "version": "print the version",
         "man > grepvine.1": "write a file to view with `man -l`",
         "completion bash > grepvine": "write a script for bash-completion",

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineHTTP
 import GrepvineJSON
@@ -69,7 +69,7 @@ final class MCPStdioSession: Sendable {
             guard calls.running.count < Self.maxCalls else {
                 var call = call
                 let text = "\(Self.maxCalls) calls are running; nothing was executed"
-                return call.fail(GrepvineFailure(.overloaded, text))
+                return call.fail(GrepvineError.notApplied(.overloaded, text))
             }
             calls.started += 1
             let number = calls.started

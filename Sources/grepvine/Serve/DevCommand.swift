@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineServer
 import GrepvineTools
@@ -57,7 +57,7 @@ enum DevCluster {
         let deadline = clock.now + .seconds(30)
         var configuration = GrepvineClientConfiguration(seeds: seeds)
         configuration.tls = certificatePath(of: servers[0]).map(GrepvineTLSConfiguration.client)
-        let isFormed = try? await withClient(configuration) { client in
+        let isFormed = try? await withGrepvineClient(configuration) { client in
             while clock.now < deadline, !shutdown.test() {
                 var ready = 0
                 for seed in seeds {

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineJSON
+import GrepvineReplication
 
 /// Encodes spans as an `ExportTraceServiceRequest` in OTLP's JSON format.
 ///

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 import GrepvineServer
 import GrepvineTools
 import GrepvineTransport

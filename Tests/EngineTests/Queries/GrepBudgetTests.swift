@@ -205,7 +205,7 @@ struct GrepBudgetTests {
         test.node.greps.streams[stream.id] = stream
         test.node.effects = []
         test.change { $0.greps.openSearches(of: stream, after: nil, $0.context) }
-        let failures = test.node.effects.compactMap { effect -> GrepvineFailure? in
+        let failures = test.node.effects.compactMap { effect -> GrepvineError? in
             guard case .reply(.failure(let failure), _) = effect else { return nil }
             return failure
         }

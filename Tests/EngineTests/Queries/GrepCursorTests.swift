@@ -21,8 +21,8 @@ struct GrepCursorTests {
 
     private static func failure(
         _ text: String, for query: GrepQuery = query, cluster: NodeID = cluster
-    ) -> GrepvineFailure? {
-        do throws(GrepvineFailure) {
+    ) -> GrepvineError? {
+        do throws(GrepvineError) {
             _ = try GrepCursor(text, for: query, cluster: cluster)
             return nil
         } catch {

@@ -136,7 +136,7 @@ struct GrepMinimumVersionTests {
             test.advance(.milliseconds(10))
             time += .milliseconds(10)
         }
-        throw GrepvineFailure(.timedOut, "no answer")
+        throw GrepvineError.notApplied(.timedOut, "no answer")
     }
 
     @Test("a grep completes immediately if the owner has the required version")
@@ -224,7 +224,7 @@ struct GrepMinimumVersionTests {
     @Test("too many or too large minimum versions are rejected with the limit")
     func limits() {
         let test = TestNode()
-        func failure(_ count: Int, keyLength: Int) -> GrepvineFailure? {
+        func failure(_ count: Int, keyLength: Int) -> GrepvineError? {
             let seen = (0..<count).map { number in
                 let zeroes = String(repeating: "0", count: keyLength - "\(number)".count)
                 return GrepQuery.KeyVersion(GrepvineKey(zeroes + "\(number)"), .zero)

@@ -201,8 +201,7 @@ struct GrepPagesTests {
 
 extension TestNode {
     /// Runs a grep to completion and returns its hits and summary.
-    func grep(_ query: GrepQuery) throws(GrepvineFailure) -> (hits: [GrepHit], summary: GrepSummary)
-    {
+    func grep(_ query: GrepQuery) throws(GrepvineError) -> (hits: [GrepHit], summary: GrepSummary) {
         let id = RequestID(session: 77, number: 1)
         var hits: [GrepHit] = []
         var request = Request.grep(query)
@@ -223,7 +222,7 @@ extension TestNode {
                 if let summary = batch.summary { return (hits, summary) }
                 request = .grepNext(stream: batch.stream)
             case .failure(let failure): throw failure
-            default: throw GrepvineFailure(.timedOut, "no answer")
+            default: throw GrepvineError.notApplied(.timedOut, "no answer")
             }
         }
     }

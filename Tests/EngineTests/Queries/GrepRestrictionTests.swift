@@ -125,7 +125,7 @@ struct GrepRestrictionTests {
     @Test("a grep above a user's limit is refused until one of that user's greps ends")
     func concurrency() {
         let test = Self.cluster(Self.own).nodes[0]
-        func failure(_ user: String, session: UInt64) -> GrepvineFailure.Code? {
+        func failure(_ user: String, session: UInt64) -> GrepvineError.Code? {
             let query = GrepQuery("v").restricted(to: nil, user: user, maxConcurrent: 2)
             let id = RequestID(session: session, number: 1)
             test.node.effects = []

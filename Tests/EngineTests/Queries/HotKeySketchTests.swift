@@ -5,10 +5,10 @@ import Testing
 
 @Suite("The sketch of hot keys")
 struct HotKeySketchTests {
-    private static func top(_ sketch: HotKeySketch) -> GrepvineTop {
+    private static func top(_ sketch: HotKeySketch) -> TopKeys {
         var statistics = PrefixStatistics()
         statistics.ranking = sketch.ranking(for: StatisticsQuery(prefix: []), at: .start)
-        return GrepvineTop(statistics, prefix: [])
+        return TopKeys(statistics, prefix: [])
     }
 
     @Test("a key with every hundredth request comes first", arguments: [1000, 5000, 100_000])

@@ -31,12 +31,12 @@ struct PrefixStatisticsTests {
             step()
             guard let response = takeResponse(of: test) else { continue }
             guard case .statistics(let statistics) = response else {
-                throw GrepvineFailure(.badRequest, "\(response)")
+                throw GrepvineError.notApplied(.badRequest, "\(response)")
             }
             #expect(test.node.pendingWork.keyspaceQueries == 0)
             return statistics
         }
-        throw GrepvineFailure(.timedOut, "no statistics")
+        throw GrepvineError.notApplied(.timedOut, "no statistics")
     }
 
     private static func statistics(_ prefix: String, on test: TestNode) throws -> PrefixStatistics {
@@ -187,13 +187,13 @@ struct PrefixStatisticsTests {
 
     private static func top(
         _ query: StatisticsQuery, on test: TestNode, step: () -> Void = {}
-    ) throws -> GrepvineTop {
+    ) throws -> TopKeys {
         test.node.handle(.request(.statistics(query), id, deadline: nil), at: test.now)
         let statistics = try result(of: test) {
             step()
             test.advance(.milliseconds(2))
         }
-        return GrepvineTop(statistics, prefix: query.prefix)
+        return TopKeys(statistics, prefix: query.prefix)
     }
 
     @Test("top counts each command once, and only within the user's scope")

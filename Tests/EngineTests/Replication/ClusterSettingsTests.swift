@@ -60,7 +60,7 @@ struct ClusterSettingChangeTests {
             ("weight.n9", "50", "no member is named"), ("weight.n1", "-1", "from 1 to 10000"),
         ])
     func refused(name: String, text: String, reason: String) {
-        let failure = #expect(throws: GrepvineFailure.self) { try Self.set(name, text) }
+        let failure = #expect(throws: GrepvineError.self) { try Self.set(name, text) }
         #expect(failure?.message.contains(reason) == true)
         #expect(failure?.isDefinite == true)
     }
@@ -72,7 +72,7 @@ struct ClusterSettingChangeTests {
         let planned = try #require(try Self.set(name, value))
         #expect(planned.remainingMoves > 0 && planned.settings.version == 2)
         for other in ["replicas", "weight.n2"] {
-            let failure = #expect(throws: GrepvineFailure.self) {
+            let failure = #expect(throws: GrepvineError.self) {
                 try Self.set(other, "1", in: planned)
             }
             #expect(failure?.code == .conflict)

@@ -8,7 +8,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Placeholders and leases of get-or-compute")
+@Suite("Placeholders, leases, stamps and tags of get-or-compute")
 struct ComputeCommandTests {
     private typealias Step = (reply: CommandReply, version: GrepvineVersion)
 
@@ -56,7 +56,7 @@ struct ComputeCommandTests {
     private func step(_ response: Response?) throws -> Step {
         if case .failure(let failure) = response { throw failure }
         guard case .atomic(let reply, let version) = response else {
-            throw GrepvineFailure(.badRequest, "no reply")
+            throw GrepvineError.notApplied(.badRequest, "no reply")
         }
         return (reply, version)
     }
@@ -146,7 +146,7 @@ struct ComputeCommandTests {
             try send(command, on: key, cluster).reply
         }
         #expect(try reply(.acquire(holder: 1, ttl: .milliseconds(50), replacing: nil)) == .ok)
-        #expect(try reply(rival) == .null)
+        #expect(try reply(rival) == .text("1"))
         #expect(try reply(.release(holder: 2, nil)) == .null)
         #expect(cluster.call([["DBSIZE"], ["KEYS", "*"]]).reply == ":0\r\n*0\r\n")
         cluster.advance(.milliseconds(60))
@@ -199,6 +199,85 @@ struct ComputeCommandTests {
         #expect(cluster.nodes[0].node.replica.store.expiringInternalKeys == 1023)
     }
 
+    @Test("a lock does not name its holder")
+    func lock() throws {
+        let rival = ComputeCommand.acquire(holder: 2, ttl: .seconds(5), replacing: nil)
+        let requests = [Self.acquire, rival].map { Request.atomic("k", AtomicCommand(lock: $0)) }
+        #expect(try responses(to: requests, Self.cluster()).last == .atomic(.null, .zero))
+    }
+
+    private func fill(stamp: UInt64, _ cluster: ThreeNodeCluster) throws {
+        let value = ComputeCommand.Value(Self.value.bytes, .text, .never, stamp: stamp)
+        let version = try send(.placeholder, cluster).version
+        #expect(try send(.fill(ifVersion: version, value), cluster).reply == .ok)
+    }
+
+    private func entry(_ request: Request, _ cluster: ThreeNodeCluster) -> StoredEntry? {
+        switch responses(to: [request], cluster).first {
+        case .entry(let entry), .tracked(let entry): entry
+        default: nil
+        }
+    }
+
+    @Test("a stamp reaches every owner and reader, and outlasts a rewrite", arguments: [2, 3])
+    func stamps(owners: Int) throws {
+        let cluster = ThreeNodeCluster(owners: owners)
+        try fill(stamp: 7, cluster)
+        try fill(stamp: .max, cluster)
+        _ = responses(to: [.atomic("k", .noOp)], cluster)
+        for test in cluster.nodes.suffix(owners) {
+            let stamp = test.node.store.find(GrepvineKey("k"))?.stamp
+            #expect(stamp == .max)
+        }
+        let reads: [Request] = [
+            .get("k", .one), .get("k", .quorum), .get("k", .all), .trackedGet("k"),
+        ]
+        for read in reads { #expect(entry(read, cluster)?.stamp == .max) }
+        #expect(cluster.call([["GET", "k"]]).reply == "$8\r\ncomputed\r\n")
+    }
+
+    @Test(
+        "every other write removes the stamp",
+        arguments: [
+            ("SET k computed", "k"), ("SET k computed XX KEEPTTL", "k"), ("APPEND k s", "k"),
+            ("SETRANGE k 0 x", "k"), ("EXPIRE k 100", "k"), ("RENAME k j", "j"), ("COPY k j", "j"),
+        ])
+    func stampRemoval(_ command: String, key: String) throws {
+        let cluster = try Self.cluster()
+        try fill(stamp: 7, cluster)
+        #expect(!cluster.runElsewhere(command).hasPrefix("-"))
+        #expect(entry(.get(GrepvineKey(key), .quorum), cluster)?.stamp == 0)
+    }
+
+    @Test("a tag keeps its version until it is invalidated, and is no key")
+    func tags() throws {
+        let (cluster, tag) = (try Self.cluster(), TagKey.named("t"))
+        let create = Request.atomic(tag, AtomicCommand(.createTag))
+        let created = responses(to: [create, create, create], cluster)
+        let first = try #require(entry(.get(tag, .quorum), cluster)).version
+        #expect(created == Array(repeating: .atomic(.ok, first), count: 3))
+        #expect(cluster.call([["DBSIZE"], ["KEYS", "*"]]).reply == ":0\r\n*0\r\n")
+        let deleted = try send(.invalidateTag, on: tag, cluster)
+        #expect(responses(to: [.get(tag, .quorum)], cluster) == [.entry(nil)])
+        let again = try send(.invalidateTag, on: tag, cluster)
+        #expect(deleted.reply == .ok && again.reply == .ok && again.version > deleted.version)
+        #expect(try send(.createTag, on: tag, cluster).version > again.version)
+    }
+
+    @Test("no other request writes the key of a tag")
+    func reservedTagKeys() throws {
+        let (cluster, tag) = (try Self.cluster(), TagKey.named("t"))
+        let requests: [Request] = [
+            .set(tag, value: [1], .bytes, .never, nil), .set("k", value: [], .tag, .never, nil),
+            .delete(tag, nil), .expire(tag, .never, nil), .atomic(tag, AtomicCommand("incr")),
+            .atomic(tag, AtomicCommand(.placeholder)), .atomic(tag, AtomicCommand(Self.acquire)),
+        ]
+        let codes: [GrepvineError.Code?] = responses(to: requests, cluster).map {
+            if case .failure(let failure) = $0 { failure.code } else { nil }
+        }
+        #expect(codes == Array(repeating: .badRequest, count: requests.count))
+    }
+
     @Test("invalid arguments and a lease command in a batch are refused")
     func invalid() throws {
         let cluster = try Self.cluster()
@@ -207,6 +286,7 @@ struct ComputeCommandTests {
             AtomicCommand(.fill(ifVersion: .zero, .init([1], .system, .never))),
             AtomicCommand(ComputeCommand.fillName, "x"), AtomicCommand(ComputeCommand.leaseName),
             AtomicCommand(batching: [AtomicCommand(Self.acquire)]),
+            AtomicCommand(.createTag), AtomicCommand(.invalidateTag),
         ]
         for response in responses(to: commands.map { .atomic("k", $0) }, cluster) {
             let reply = try step(response).reply

@@ -174,7 +174,7 @@ struct GroupCommitTests {
         try step { if case .reading = $0.stage { true } else { false } }
         for leader in cluster.nodes[0].node.transactions.transactions.values {
             guard case .reading(var progress) = leader.stage else { continue }
-            progress.failure = GrepvineFailure(
+            progress.failure = GrepvineError(
                 .overloaded, cause: "the owners are full", outcome: .notApplied)
             leader.stage = .reading(progress)
         }

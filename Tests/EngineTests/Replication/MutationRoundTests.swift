@@ -48,7 +48,7 @@ struct MutationRoundTests {
         let command = isBatched ? AtomicCommand(batching: [set, set]) : set
         let response = try #require(responses(to: [.atomic("k", command)]).first)
         #expect(cluster.value(of: "k", at: 1) == nil)
-        let code: GrepvineFailure.Code? =
+        let code: GrepvineError.Code? =
             if case .failure(let failure) = response { failure.code } else { nil }
         #expect(isBatched || code == .badRequest)
     }

@@ -26,7 +26,7 @@ struct RetryTests {
         send(.set("k", value: value, .bytes, expiration, .quorum, retrying: retrying))
     }
 
-    private func failureIn(_ response: Response?) -> GrepvineFailure? {
+    private func failureIn(_ response: Response?) -> GrepvineError? {
         if case .failure(let failure)? = response { failure } else { nil }
     }
 

@@ -38,10 +38,10 @@ struct SystemRecordTests {
         return responses.sorted { $0.number < $1.number }.map(\.response)
     }
 
-    private func read(_ cluster: ThreeNodeCluster, at node: Int = 0) throws -> GrepvineEntry? {
+    private func read(_ cluster: ThreeNodeCluster, at node: Int = 0) throws -> StoredEntry? {
         let response = send([(.systemRecord(.read(name: "a")), node)], to: cluster).first
         guard case .entry(let entry) = response else {
-            throw GrepvineFailure(.badRequest, "no entry")
+            throw GrepvineError.notApplied(.badRequest, "no entry")
         }
         return entry
     }
@@ -56,7 +56,7 @@ struct SystemRecordTests {
                 usesReserve: usesReserve))
     }
 
-    private func codes(_ responses: [Response]) -> [GrepvineFailure.Code?] {
+    private func codes(_ responses: [Response]) -> [GrepvineError.Code?] {
         responses.map { if case .failure(let failure) = $0 { failure.code } else { nil } }
     }
 

@@ -20,7 +20,7 @@ struct JobWorkerTests {
         switch try (client ?? node.admin).call(.job(request)) {
         case .job(let report): return report
         case .failure(let failure): throw failure
-        case let other: throw GrepvineFailure(.badRequest, "unexpected response \(other)")
+        case let other: throw GrepvineError.notApplied(.badRequest, "unexpected response \(other)")
         }
     }
 
@@ -305,6 +305,26 @@ struct JobWorkerTests {
         try run { isRemoved }
         #expect(try finish().state == .completed)
         #expect(try report(.list).jobs.map(\.id) == ["j"])
+    }
+
+    @Test(
+        "the failure of a repeated update is definite only if its first write has certainly failed",
+        arguments: [false, true])
+    func repeatedUpdate(isFirstDefinite: Bool) {
+        var jobs = JobCoordinator()
+        var reported: GrepvineError?
+        let context = node.test.node.context
+        jobs.updateRecord(JobIndex.recordName, context) { (index: inout JobIndex?, _) in
+            index = JobIndex()
+        } then: { result, _, _ in
+            if case .failure(let failure) = result { reported = failure }
+        }
+        let responses: [Response] = [
+            .entry(nil), .failure(GrepvineError(.conflict, "lost", isDefinite: isFirstDefinite)),
+            .failure(.notApplied(.unavailable, "no quorum")),
+        ]
+        for response in responses { jobs.receive(response, to: jobs.lastRequestNumber, context) }
+        #expect(reported?.code == .unavailable && reported?.isDefinite == isFirstDefinite)
     }
 
     @Test("a listing counts the jobs that it reads towards the limit on pending requests")

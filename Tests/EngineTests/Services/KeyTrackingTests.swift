@@ -66,7 +66,7 @@ private final class PollingClient {
         }
     }
 
-    private func submit(_ request: Request) {
+    func submit(_ request: Request) {
         number += 1
         let id = RequestID(session: 5, number: number)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
@@ -90,6 +90,17 @@ struct KeyTrackingTests {
         client.write("SET k 3")
         client.write("SET absent 1")
         #expect(client.invalidated == ["k", "absent"] && client.dropAllCount == 0)
+    }
+
+    @Test("creating and invalidating a tag each invalidate its key", arguments: [2, 3])
+    func tag(owners: Int) {
+        let (client, key) = (PollingClient(owners: owners), TagKey.named("t"))
+        for (earlier, command) in [ComputeCommand.createTag, .invalidateTag].enumerated() {
+            #expect(client.read(key) && client.invalidated.count == earlier)
+            client.submit(.atomic(key, AtomicCommand(command)))
+            client.receive()
+        }
+        #expect(client.invalidated == [key, key] && client.dropAllCount == 0)
     }
 
     @Test("unchanged keys stay cached and confirmed while one owner is cut off (I3)")

@@ -34,7 +34,7 @@ struct LoginTests {
             _ = cluster.exchange()
             cluster.advance(.milliseconds(50))
         }
-        throw GrepvineFailure(.timedOut, "the node did not reply")
+        throw GrepvineError.notApplied(.timedOut, "the node did not reply")
     }
 
     @discardableResult
@@ -46,7 +46,7 @@ struct LoginTests {
         switch try reply(at: index).response {
         case .access(let report): return report
         case .failure(let failure): throw failure
-        default: throw GrepvineFailure(.badRequest, "unexpected response")
+        default: throw GrepvineError.notApplied(.badRequest, "unexpected response")
         }
     }
 
@@ -122,7 +122,7 @@ struct LoginTests {
         #expect(try submit(.deleteUsers(["boss"])).unconfirmed == ["n3"])
         cluster.isolated = []
         let change = AccessRequest.setUser(name: "heir", rules: ["on"], mustBeNew: true)
-        #expect(throws: GrepvineFailure.self) { try submit(change, by: boss, at: 2) }
+        #expect(throws: GrepvineError.self) { try submit(change, by: boss, at: 2) }
         #expect(cluster.nodes[2].node.access.user(named: "boss") == nil)
         #expect(cluster.nodes.allSatisfy { $0.node.access.user(named: "heir") == nil })
     }

@@ -51,7 +51,7 @@ struct PrefixRuleTests {
             #expect(changes == [true, false] && topology.settings.rules.isEmpty == (rule == nil))
             let sent = Response.topology(topology).withoutAccounts
             guard case .topology(let visible) = sent else {
-                throw GrepvineFailure(.badRequest, "\(sent)")
+                throw GrepvineError.notApplied(.badRequest, "\(sent)")
             }
             #expect(visible.settings.rules.isEmpty)
         }
@@ -67,7 +67,7 @@ struct PrefixRuleTests {
             ("a", PrefixRule(validation: .schema(#"{"not":{}}"#)), "invalid schema: /not"),
             ("a", large, "the limit is 256 rules"),
         ] {
-            let failure = #expect(throws: GrepvineFailure.self) { try set(prefix, rule) }
+            let failure = #expect(throws: GrepvineError.self) { try set(prefix, rule) }
             #expect(failure?.message.contains(reason) == true)
         }
     }

@@ -47,7 +47,7 @@ struct TopologyReportTests {
                 "1024 of the 1024 partitions would have too few owners for QUORUM: n2 is recovering"
             ])
         #expect(try view.reasonsNotToStop(["n2"]) == [])
-        #expect(throws: GrepvineFailure.self) { try view.reasonsNotToStop(["n9"]) }
+        #expect(throws: GrepvineError.self) { try view.reasonsNotToStop(["n9"]) }
     }
 
     @Test("a member is not safe to stop if another one cannot vote in the council")
@@ -117,9 +117,9 @@ struct TopologyReportTests {
     func preview() throws {
         var view = Self.view(members: 4)
         #expect(try view.report(after: .leave(["n4"])).topology.remainingMoves >= 768)
-        #expect(throws: GrepvineFailure.self) { try view.report(after: .leave(["n3", "n4"])) }
+        #expect(throws: GrepvineError.self) { try view.report(after: .leave(["n3", "n4"])) }
         view.reachable = [Self.id(3), Self.id(4)]
-        let failure = #expect(throws: GrepvineFailure.self) {
+        let failure = #expect(throws: GrepvineError.self) {
             try view.report(after: .leave(["n4"]))
         }
         #expect(failure?.code == .unavailable)

@@ -31,7 +31,7 @@ struct HTTPBodyTests {
             throws(HTTPProblem)
         {
             if call.parameter("late") != nil {
-                throw HTTPProblem(GrepvineFailure(.timedOut, "late"))
+                throw HTTPProblem(GrepvineError.notApplied(.timedOut, "late"))
             }
             call.respond(200, body: call.body + streamed, &output)
         }

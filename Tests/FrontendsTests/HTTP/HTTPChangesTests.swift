@@ -227,7 +227,7 @@ struct HTTPChangesTests {
         var (request, keys) = (Request.changes(query), [GrepvineKey]())
         for _ in 0..<4 {
             guard case .changes(let batch) = try client.call(request) else {
-                throw GrepvineFailure(.badRequest, "no batch")
+                throw GrepvineError.notApplied(.badRequest, "no batch")
             }
             for case .change(let change) in batch.events { keys.append(change.key) }
             request = .changesNext(stream: batch.stream)

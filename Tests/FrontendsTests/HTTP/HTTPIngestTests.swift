@@ -198,7 +198,7 @@ struct HTTPIngestTests {
         var batch = IngestBatch(prefix: [], keys: .field(Array("id".utf8)), acceptsRecords: true)
         batch.documents.append(Array(#"{"$key":"other/b","value":"v"}"#.utf8), line: 1, ordinal: 0)
         guard case .ingested(let result) = try node.client(rules).call(.ingest(batch)) else {
-            throw GrepvineFailure(.badRequest, "no result")
+            throw GrepvineError.notApplied(.badRequest, "no result")
         }
         #expect(
             result.errors.map(\.code) == ["permission-denied"] && fixture.stored("other/b") == nil)

@@ -37,7 +37,7 @@ struct HTTPKeyListingTests {
 
     private static func members(of value: JSONValue) throws -> [JSONValue.Member] {
         guard case .object(let members) = value else {
-            throw GrepvineFailure(.badRequest, "\(value)")
+            throw GrepvineError.notApplied(.badRequest, "\(value)")
         }
         return members
     }

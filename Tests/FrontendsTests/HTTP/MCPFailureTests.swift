@@ -12,7 +12,7 @@ struct MCPFailureTests {
     private static let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 1), origin: 2)
     private static let edit = #""key":"k","old_text":"a","new_text":"b""#
     private static let document = Response.entry(
-        GrepvineEntry(
+        StoredEntry(
             value: [97], contentType: .text, version: version, expiry: nil, mayBeStale: false))
 
     /// Answers the requests of a call with `responses`, which must be exactly enough.
@@ -21,18 +21,20 @@ struct MCPFailureTests {
     {
         let message = Array(TestMCPResult.message(tool, arguments).utf8)
         guard case .call(var call) = MCPServer(allowsWrites: true).receive(message) else {
-            throw GrepvineFailure(.badRequest, "no call")
+            throw GrepvineError.notApplied(.badRequest, "no call")
         }
         let now = TestNode().now.instant
         var (step, requests) = (call.start(at: now), [Request]())
         for response in responses {
             guard case .send(let request) = step else {
-                throw GrepvineFailure(.badRequest, "too early")
+                throw GrepvineError.notApplied(.badRequest, "too early")
             }
             requests.append(request)
             step = call.receive(response, at: now)
         }
-        guard case .reply(let reply) = step else { throw GrepvineFailure(.badRequest, "no reply") }
+        guard case .reply(let reply) = step else {
+            throw GrepvineError.notApplied(.badRequest, "no reply")
+        }
         return (try TestMCPResult(reply), requests)
     }
 
@@ -63,7 +65,7 @@ struct MCPFailureTests {
 
     @Test("an edit with an unknown outcome says so, and is not repeated")
     func unknownOutcome() throws {
-        let lost = Response.failure(GrepvineFailure(.disconnected, "closed", isDefinite: false))
+        let lost = Response.failure(GrepvineError(.disconnected, "closed", isDefinite: false))
         let rule = Response.prefixRule(PrefixRule())
         let during = try Self.run("edit", Self.edit, [rule, Self.document, lost]).result
         #expect(during.error == "disconnected" && during.text.contains("may have been applied"))
@@ -98,11 +100,11 @@ struct MCPFailureTests {
             "grep", #""pattern":"a","output":"keys""#,
             [
                 .hits(GrepBatch(stream: 1, hits: hits)),
-                .failure(GrepvineFailure(.disconnected, "closed")),
+                .failure(GrepvineError.notApplied(.disconnected, "closed")),
                 .hits(GrepBatch(stream: 2, hits: hits, summary: summary)),
             ])
         guard case .grep(let query) = requests[2] else {
-            throw GrepvineFailure(.badRequest, "no grep")
+            throw GrepvineError.notApplied(.badRequest, "no grep")
         }
         #expect(query.consistency == .quorum && result.keys("documents") == ["k"])
         #expect(!result.isComplete && result.text.hasPrefix("complete: false, missing: 3,"))
@@ -120,7 +122,7 @@ struct MCPFailureTests {
             ])
         #expect(full.keys("changes") == ["k"] && full["cursor"] == "1" && !full.isComplete)
         #expect(requests.last == .changesCancel(stream: 1))
-        let gap = ChangeEvent.gap(GrepvineGap(reason: .trimmed, partitions: 9))
+        let gap = ChangeEvent.gap(FeedGap(reason: .trimmed, partitions: 9))
         let late = try Self.run(
             "changes", #""cursor":"0""#, [Self.batch([gap], "1", isCaughtUp: true), closed]
         ).result

@@ -151,7 +151,7 @@ struct MCPToolTests {
             }
         }
         let edit = try TextEdit(old: [0], new: Array(repeating: 1, count: 5000), replacesAll: true)
-        #expect(throws: GrepvineFailure.self) {
+        #expect(throws: GrepvineError.self) {
             try edit.applied(to: Array(repeating: 0, count: 5000))
         }
     }

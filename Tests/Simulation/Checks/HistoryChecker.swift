@@ -45,11 +45,11 @@ package struct HistoryChecker {
 
     /// The result of an operation as its client sees it.
     package enum Outcome: Hashable, Sendable {
-        case entry(GrepvineEntry?)
+        case entry(StoredEntry?)
         case written(GrepvineWriteReceipt)
         /// The previous value and the version of the new value.
         case exchanged([UInt8]?, GrepvineVersion)
-        case failed(GrepvineFailure)
+        case failed(GrepvineError)
         /// The client received no reply, so the operation may or may not have been applied.
         case noReply
     }
@@ -195,7 +195,7 @@ package struct HistoryChecker {
 
     /// Checks a read that was performed as part of another request, such as a grep.
     package mutating func checkRead(
-        _ number: Int, found entry: GrepvineEntry?, at time: GrepvineTime
+        _ number: Int, found entry: StoredEntry?, at time: GrepvineTime
     ) {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
@@ -243,7 +243,7 @@ package struct HistoryChecker {
 }
 
 extension HistoryChecker {
-    private mutating func checkValue(_ entry: GrepvineEntry, _ number: Int, _ call: Call) {
+    private mutating func checkValue(_ entry: StoredEntry, _ number: Int, _ call: Call) {
         let key = call.operation.key
         guard case .get = call.operation.kind else {
             return reportViolation(
@@ -276,7 +276,7 @@ extension HistoryChecker {
         raiseCommittedVersion(key, to: entry.version)
     }
 
-    private mutating func checkOrigin(of entry: GrepvineEntry, _ number: Int, _ call: Call) {
+    private mutating func checkOrigin(of entry: StoredEntry, _ number: Int, _ call: Call) {
         guard let writer = writers[ValueBytes(bytes: entry.value)],
             calls[writer].operation.key == call.operation.key
         else {
@@ -347,7 +347,7 @@ extension HistoryChecker {
         raiseCommittedVersion(call.operation.key, to: version)
     }
 
-    private mutating func checkFailure(_ failure: GrepvineFailure, _ number: Int, _ call: Call) {
+    private mutating func checkFailure(_ failure: GrepvineError, _ number: Int, _ call: Call) {
         if failure.isDefinite {
             discardRemoval(number, call.operation.key)
             switch call.operation.kind {

@@ -229,7 +229,7 @@ extension Simulator {
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
         for (key, read) in grep.reads.sorted(by: { $0.key < $1.key }) {
             let entry = hits[key].map { hit in
-                GrepvineEntry(
+                StoredEntry(
                     value: hit.lines.flatMap { $0.bytes + ($0.hasLineFeed ? [10] : []) },
                     contentType: .text, version: hit.version, expiry: nil, mayBeStale: true)
             }

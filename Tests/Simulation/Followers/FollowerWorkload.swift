@@ -276,7 +276,7 @@ extension FollowerWorkload {
         // A value is checked like a read at ONE, which may be late but must have been written.
         let read = simulator.checker.invoke(
             .init(.get, change.key, .one), at: GrepvineTime(milliseconds: 0))
-        let entry = GrepvineEntry(
+        let entry = StoredEntry(
             value: value, contentType: .text, version: change.version, expiry: change.expiry,
             mayBeStale: true)
         simulator.checker.checkRead(read, found: entry, at: simulator.wall)
@@ -294,7 +294,7 @@ extension FollowerWorkload {
         deliveredHits.append((hit, query))
     }
 
-    private func check(_ gap: GrepvineGap, on connection: FollowerConnection) {
+    private func check(_ gap: FeedGap, on connection: FollowerConnection) {
         let follower = followers[connection.follower]
         simulator.count("gap in a feed: \(gap.reason)")
         let fewestOwners =

@@ -242,7 +242,7 @@ extension NearCacheWorkload {
         }
     }
 
-    private func fault(of hit: GrepvineEntry?, _ key: GrepvineKey, in client: SimulatedNearCache)
+    private func fault(of hit: StoredEntry?, _ key: GrepvineKey, in client: SimulatedNearCache)
         -> String?
     {
         if simulator.blackouts > 0, isClusterTimeLagging { checker.timeLaggedAt = instant }

@@ -66,7 +66,7 @@ final class Simulator {
     private(set) lazy var stalledClients = StalledClientWorkload(self)
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
-    var finalEntries: [GrepvineKey: GrepvineEntry?] = [:]
+    var finalEntries: [GrepvineKey: StoredEntry?] = [:]
     /// Violations found outside the history checker.
     var violations: [String] = []
     let invariants: InvariantMonitor

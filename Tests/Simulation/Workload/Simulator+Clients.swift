@@ -173,7 +173,8 @@ extension Simulator {
         let id = RequestID(session: clients[call.client].session, number: UInt64(number))
         drive(machine, boot: call.boot) { node, moment in
             if let floor = call.timestampFloor, !node.context.observe(floor.rawValue) {
-                let failure = GrepvineFailure(.badRequest, "the client's clock is too far ahead")
+                let failure = GrepvineError.notApplied(
+                    .badRequest, "the client's clock is too far ahead")
                 return node.effects.append(.reply(.failure(failure), id))
             }
             switch call.payload {

@@ -44,7 +44,7 @@ def names(node):
 def _command_names():
     script = require(BINARY, "completion", "fish")
     for command, options in re.findall(r"-n '__grepvine_is ([\w -]+)' (.*?) -d ", script):
-        if command.split()[0] in ("bench", "chaos"):
+        if command.split()[0] == "chaos":
             continue  # Tools for testing are unstable.
         for form, name in re.findall(r"-([ls]) (\S+)", options):
             flag = f"flag {command} {'--' if form == 'l' else '-'}{name}"

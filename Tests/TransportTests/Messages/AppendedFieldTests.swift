@@ -32,7 +32,7 @@ struct AppendedFieldTests {
     @Test("the content of a response skips an appended field, unless it is a topology")
     func responses() {
         var failed = IngestResult(stored: 2)
-        failed.failure = GrepvineFailure(.overloaded, "the node is full")
+        failed.failure = GrepvineError.notApplied(.overloaded, "the node is full")
         for response in MessageCorpus.responses + [.ingested(failed)] {
             let message = response.encoded()
             var expected: [UInt8]? = message

@@ -144,8 +144,8 @@ enum MessageCorpus {
         for kind in GrepvineChange.Kind.allCases {
             events.append(.change(GrepvineChange(key: "k", version: version, kind: kind)))
         }
-        for reason in GrepvineGap.Reason.allCases {
-            events.append(.gap(GrepvineGap(reason: reason, partitions: 1024)))
+        for reason in FeedGap.Reason.allCases {
+            events.append(.gap(FeedGap(reason: reason, partitions: 1024)))
         }
         return ChangeBatch(
             stream: .max, events: events, cursor: "c", isCaughtUp: true, missingPartitions: 7)
@@ -169,8 +169,8 @@ enum MessageCorpus {
     }()
 
     static let failures = [
-        GrepvineFailure(.unavailable, "2 of 3 owners are down: n1, n2"),
-        GrepvineFailure(.timedOut, "no quorum", isDefinite: false, version: version, epoch: 3),
+        GrepvineError.notApplied(.unavailable, "2 of 3 owners are down: n1, n2"),
+        GrepvineError(.timedOut, "no quorum", isDefinite: false, version: version, epoch: 3),
     ]
 
     static let responses: [Response] =
@@ -283,8 +283,8 @@ enum MessageCorpus {
         return KeyringReport(ring: ring, nodes: nodes)
     }()
 
-    static let statuses = [GrepvineMember.Liveness.alive, .suspect, .dead, .left].map { liveness in
-        var status = GrepvineMember(
+    static let statuses = [MemberStatus.Liveness.alive, .suspect, .dead, .left].map { liveness in
+        var status = MemberStatus(
             id: id, name: "n1", address: GrepvineAddress(host: "::1", port: 7000), respPort: 6379,
             httpPort: 0, zone: "a", liveness: liveness, incarnation: 3, bootEpoch: 9,
             ownedPartitions: 1024, recoveringPartitions: 1)
@@ -328,10 +328,10 @@ enum MessageCorpus {
         return summary
     }()
 
-    static func entry(expiry: GrepvineTime?) -> GrepvineEntry {
-        GrepvineEntry(
+    static func entry(expiry: GrepvineTime?) -> StoredEntry {
+        StoredEntry(
             value: Array("value".utf8), contentType: .text, version: version, expiry: expiry,
-            mayBeStale: expiry != nil)
+            mayBeStale: expiry != nil, stamp: expiry == nil ? 0 : .max)
     }
 
     static func topology(members count: Int, replicas: Int) -> Topology {

@@ -32,7 +32,7 @@ struct MessageRoundTripTests {
     func failedIngest() throws {
         var result = IngestResult(stored: 2)
         result.unconfirmed = 3
-        result.failure = GrepvineFailure(.overloaded, "the node is full")
+        result.failure = GrepvineError.notApplied(.overloaded, "the node is full")
         let response = Response.ingested(result)
         let decoded = try response.encoded().withUnsafeBytes { try Response(decoding: $0) }
         #expect(decoded == response)
@@ -73,7 +73,7 @@ struct MessageRoundTripTests {
     @Test("a query's target shares a number with its options", arguments: [0, 1, 2, 3] as [UInt8])
     func target(number: UInt8) throws {
         var query = MessageCorpus.fullQuery
-        query.target = try #require(GrepQuery.Target(rawValue: number))
+        query.target = try #require(GrepQuery.Target(number: number))
         let bytes = Request.grep(query).encoded()
         #expect(try bytes.withUnsafeBytes { try Request(decoding: $0) } == .grep(query))
     }

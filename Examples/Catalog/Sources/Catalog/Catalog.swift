@@ -1,6 +1,6 @@
 import Dispatch
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 
 /// A product catalogue whose instances form their own cache cluster.
@@ -17,9 +17,6 @@ struct Catalog {
 
     private static func run(_ settings: Settings) async throws {
         let metrics = Metrics()
-        let hooks = GrepvineHooks(
-            logger: GrepvineClosureLogger(minimum: .info) { log("\($0)") }, metrics: metrics)
-
         var configuration = GrepvineServerConfiguration()
         configuration.port = settings.nodePort
         configuration.respPort = nil
@@ -29,13 +26,14 @@ struct Catalog {
         if !settings.seeds.isEmpty { configuration.node.expectedNodes = settings.seeds.count }
         configuration.node.limits.maxMemory = 256 << 20
         configuration.node.limits.eviction = .s3fifo
-        configuration.hooks = hooks
+        configuration.hooks.logger = GrepvineLogger(minimum: .info) { log("\($0)") }
+        configuration.hooks.metrics = metrics
 
         // The closure starts when the node is ready. The node leaves when the closure returns.
         try await withServer(configuration) { server in
             let client = try server.makeClient {
                 $0.nearCache = GrepvineNearCacheConfiguration(maxBytes: 16 << 20)
-                $0.hooks = hooks
+                $0.hooks = server.configuration.hooks
             }
             let routes = Routes(
                 client: client,

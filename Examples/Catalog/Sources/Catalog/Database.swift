@@ -15,24 +15,24 @@ struct Database: Sendable {
     }
 
     /// Returns nil if there is no such product. A query takes half a second.
-    func product(_ id: UInt) async throws -> Product? {
-        try await products([id])["\(id)"]
+    func product(_ id: UInt64) async throws -> Product? {
+        try await products([id])[id]
     }
 
     /// Returns the products that exist, in one query.
-    func products(_ ids: [UInt]) async throws -> [String: Product] {
-        var products: [String: Product] = [:]
+    func products(_ ids: [UInt64]) async throws -> [UInt64: Product] {
+        var products: [UInt64: Product] = [:]
         for id in ids where FileManager.default.fileExists(atPath: file(id).path) {
             let data = try Data(contentsOf: file(id))
-            products["\(id)"] = try JSONDecoder().decode(Product.self, from: data)
+            products[id] = try JSONDecoder().decode(Product.self, from: data)
         }
         try await Task.sleep(for: .milliseconds(500))
         return products
     }
 
-    func save(_ product: Product, as id: UInt) throws {
+    func save(_ product: Product, as id: UInt64) throws {
         try JSONEncoder().encode(product).write(to: file(id), options: .atomic)
     }
 
-    private func file(_ id: UInt) -> URL { directory.appending(path: "\(id).json") }
+    private func file(_ id: UInt64) -> URL { directory.appending(path: "\(id).json") }
 }

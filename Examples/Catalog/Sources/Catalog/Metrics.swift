@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import Synchronization
 
 /// A metrics hook that keeps its values in memory. A real service would bridge to swift-metrics.

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineClient
+import Grepvine
 import GrepvineServer
 
 /// The service's HTTP interface.
@@ -10,8 +10,11 @@ struct Routes: Sendable {
     let metrics: Metrics
 
     private static let tag = "catalog"
-    private var products: GrepvineNamespace<Product> {
-        client.namespace("products", of: Product.self)
+    private static let policy = GrepvineComputePolicy(
+        expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(30),
+        notFoundTTL: .seconds(10), tags: [tag])
+    private var products: GrepvineKeyspace<Product> {
+        client.keyspace("products:", of: Product.self)
     }
 
     func respond(to request: HTTPServer.Request) async -> HTTPServer.Response {
@@ -31,8 +34,8 @@ struct Routes: Sendable {
                 return server.notReadyReason.map { (503, $0) } ?? (200, "ready")
             default: return (404, "no such route")
             }
-        } catch let failure as GrepvineFailure {
-            return (failure.code == .badPattern ? 400 : 503, "\(failure)")
+        } catch let error as GrepvineError {
+            return (error.code == .badPattern ? 400 : 503, "\(error)")
         } catch {
             return (500, "\(error)")
         }
@@ -40,11 +43,8 @@ struct Routes: Sendable {
 
     /// Reads through the cache. Concurrent misses in all instances share one database query.
     private func product(_ text: String) async throws -> HTTPServer.Response {
-        guard let id = UInt(text) else { return (400, "the ID must be a number") }
-        let product = try await products.getOrCompute(
-            "\(id)", expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(30),
-            notFoundTTL: .seconds(10), tags: [Self.tag]
-        ) {
+        guard let id = UInt64(text) else { return (400, "the ID must be a number") }
+        let product = try await products.getOrCompute(id, policy: Self.policy) {
             metrics.add(1, to: "catalog_database_reads_total")
             return try await database.product(id)
         }
@@ -54,13 +54,12 @@ struct Routes: Sendable {
 
     /// Reads several products. Those that the cache lacks take one database query.
     private func page(_ text: String) async throws -> HTTPServer.Response {
-        let ids = text.split(separator: ",").map { UInt($0).map { "\($0)" } ?? "" }
-        guard !ids.contains("") else { return (400, "the IDs must be numbers") }
-        let found = try await products.getOrCompute(
-            ids, expiration: .after(.seconds(90)), tags: [Self.tag]
-        ) { missing in
+        let fields = text.split(separator: ",")
+        let ids = fields.compactMap { UInt64($0) }
+        guard ids.count == fields.count else { return (400, "the IDs must be numbers") }
+        let found = try await products.getOrCompute(ids, policy: Self.policy) { missing in
             metrics.add(1, to: "catalog_database_reads_total")
-            return try await database.products(missing.compactMap { UInt($0) })
+            return try await database.products(missing)
         }
         let page = try JSONEncoder().encode(ids.compactMap { found[$0] })
         return (200, String(decoding: page, as: UTF8.self))
@@ -69,10 +68,11 @@ struct Routes: Sendable {
     /// Writes to the database first. The delete then removes the product from every near cache,
     /// ends a "not found" result, and keeps a query in progress from storing the old product.
     private func save(_ body: Data, as text: String) async throws -> HTTPServer.Response {
-        guard let id = UInt(text), let product = try? JSONDecoder().decode(Product.self, from: body)
+        guard let id = UInt64(text),
+            let product = try? JSONDecoder().decode(Product.self, from: body)
         else { return (400, #"expected a numeric ID and {"name": TEXT, "price": NUMBER}"#) }
         try database.save(product, as: id)
-        try await products.delete("\(id)")
+        try await products.delete(id)
         return (200, "saved")
     }
 
@@ -80,9 +80,8 @@ struct Routes: Sendable {
     private func search(_ pattern: String) async throws -> HTTPServer.Response {
         var query = GrepQuery(pattern)
         query.limit = 100
-        query.consistency = .quorum
         var lines: [String] = []
-        for try await hit in products.grep(query).hits {
+        for try await hit in products.with(consistency: .quorum).grep(query).hits {
             lines += hit.lines.map { "\(hit.key) \($0.text)" }
         }
         return (200, lines.joined(separator: "\n"))

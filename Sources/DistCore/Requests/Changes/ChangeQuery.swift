@@ -1,5 +1,5 @@
 /// The point at which a change feed or a followed grep begins.
-public enum GrepvineFeedStart: Hashable, Sendable {
+@nonexhaustive public enum GrepvineFeedStart: Hashable, Sendable {
     /// Delivers the changes that are made from now on.
     case now
     /// Delivers the existing keys or matches, read at QUORUM, and then the later changes.
@@ -35,7 +35,7 @@ package enum ChangeEvent: Hashable, Sendable {
     case hit(PackedHit)
     /// FLUSHALL removed every key whose version is at most this one.
     case flush(GrepvineVersion)
-    case gap(GrepvineGap)
+    case gap(FeedGap)
     /// The end of the existing keys or matches of a stream that began with them.
     case endOfExisting
 }

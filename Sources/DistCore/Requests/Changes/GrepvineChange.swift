@@ -1,7 +1,7 @@
 /// A new state of a key, as the change feed delivers it.
 public struct GrepvineChange: Hashable, Sendable {
     /// The operation that produced the state.
-    public enum Kind: String, Hashable, Sendable, CaseIterable {
+    @nonexhaustive public enum Kind: Hashable, Sendable, CaseIterable {
         /// The key was written, or its expiry time was changed.
         case set
         /// The key was deleted. A query without `includesExpiries` also gets this kind for a write
@@ -38,9 +38,9 @@ public struct GrepvineChange: Hashable, Sendable {
 
 /// A notice that changes may have been left out of a feed. The feed continues after it. A reader
 /// that keeps a copy of the keys must discard the copy and start again from the existing keys.
-public struct GrepvineGap: Hashable, Sendable {
+package struct FeedGap: Hashable, Sendable {
     /// The cause of a gap.
-    public enum Reason: String, Hashable, Sendable, CaseIterable {
+    package enum Reason: String, Hashable, Sendable, CaseIterable {
         /// The owners discarded changes that the reader had not read yet, because it was too slow
         /// or stayed away for too long.
         case trimmed
@@ -52,9 +52,9 @@ public struct GrepvineGap: Hashable, Sendable {
     }
 
     /// The cause of the gap.
-    public var reason: Reason
+    package var reason: Reason
     /// The number of partitions, out of 1,024, whose changes may be missing.
-    public var partitions: Int
+    package var partitions: Int
 
     package init(reason: Reason, partitions: Int) {
         (self.reason, self.partitions) = (reason, partitions)

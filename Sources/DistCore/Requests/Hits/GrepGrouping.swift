@@ -2,7 +2,7 @@
 ///
 /// `total`, `prefix` and `interval` count what `GrepQuery.output` names: matching lines by default,
 /// matches for `matchCounts`, and documents for `keys` and `keysWithoutMatch`.
-public enum GrepGrouping: Hashable, Sendable {
+@nonexhaustive public enum GrepGrouping: Hashable, Sendable {
     /// One group with an empty value (`--total`).
     case total
     /// The values that a JSON path such as `$.status` selects in each matching document or element.
@@ -19,11 +19,11 @@ public enum GrepGrouping: Hashable, Sendable {
     case interval(Duration)
 
     /// The maximum number of groups: 250,000.
-    public static let maxGroups = 250_000
+    package static let maxGroups = 250_000
     /// The maximum total length of the groups' values: 8 MiB.
-    public static let maxBytes = 8 << 20
+    package static let maxBytes = 8 << 20
     /// The maximum length of one group's value: 32 KiB.
-    public static let maxValueLength = 32 << 10
+    package static let maxValueLength = 32 << 10
 
     /// Parses a JSON path, `match`, `prefix` or a duration. The path is not validated.
     package init?(_ text: String) {

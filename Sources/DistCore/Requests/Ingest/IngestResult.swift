@@ -9,7 +9,7 @@ package struct IngestResult: Hashable, Sendable {
     package var rejected: Int
     /// The number of further documents that may be stored, and the failure that ended the batch.
     package var unconfirmed = 0
-    package var failure: GrepvineFailure?
+    package var failure: GrepvineError?
     /// The errors with the lowest line numbers, in ascending order.
     package private(set) var errors: [IngestError] = []
 
@@ -74,6 +74,6 @@ package struct IngestError: Error, Hashable, Sendable {
     package static let missingKey = "missing-key"
     package static let invalidKey = "invalid-key"
     package static let invalidRecord = "invalid-record"
-    package static let tooLarge = GrepvineFailure.Code.tooLarge.rawValue
-    package static let permissionDenied = GrepvineFailure.Code.permissionDenied.rawValue
+    package static let tooLarge = GrepvineError.Code.tooLarge.rawValue
+    package static let permissionDenied = GrepvineError.Code.permissionDenied.rawValue
 }

@@ -35,13 +35,13 @@ package struct JobIndex: Hashable, Sendable {
 
     /// Adds an unfinished job, in place of any entry with its ID.
     package mutating func add(_ id: String, owner: String, isAdministrator: Bool, now: GrepvineTime)
-        throws(GrepvineFailure)
+        throws(GrepvineError)
     {
         let others = entries.filter { !$0.isFinished && $0.id != id }
         let isAtOwnLimit =
             !isAdministrator && others.count { $0.owner == owner } >= Self.maxUnfinishedPerOwner
         guard !isAtOwnLimit, others.count < Self.maxUnfinished else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 isAtOwnLimit ? .rateLimited : .overloaded,
                 "too many unfinished jobs, the limit is \(Self.maxUnfinished) for the cluster and"
                     + " \(Self.maxUnfinishedPerOwner) for a user; nothing was started")

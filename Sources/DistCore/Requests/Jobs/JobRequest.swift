@@ -40,11 +40,11 @@ package struct JobReport: Hashable, Sendable, Codable {
     }
 }
 
-extension GrepvineFailure.Code {
+extension GrepvineError.Code {
     /// No job that the caller may see has the ID.
-    package static let unknownJob = GrepvineFailure.Code(rawValue: "unknown-job")
+    package static let unknownJob = GrepvineError.Code(rawValue: "unknown-job")
     /// A job for other work, or of another user, has the ID.
-    package static let jobExists = GrepvineFailure.Code(rawValue: "job-exists")
+    package static let jobExists = GrepvineError.Code(rawValue: "job-exists")
 }
 
 extension CommandRule {

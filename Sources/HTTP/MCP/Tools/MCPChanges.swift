@@ -30,7 +30,7 @@ extension MCPTool {
                         "key": .string, "version": .string, "content_type": .string,
                         "value": .string, "truncated": .boolean, "reason": .string,
                     ]))
-        ]), makeRun: { arguments throws(GrepvineFailure) in try MCPChanges(arguments) })
+        ]), makeRun: { arguments throws(GrepvineError) in try MCPChanges(arguments) })
 }
 
 /// A read of the change feed from a cursor until it has caught up or the result is full. Only whole
@@ -42,7 +42,7 @@ struct MCPChanges: MCPToolRun {
         var version: GrepvineVersion?
         var contentType: String?
         var value: MCPExcerpt?
-        var gap: GrepvineGap?
+        var gap: FeedGap?
 
         var size: Int {
             (key?.utf8.count ?? 0) + (value?.text.utf8.count ?? 0) + 2 * MCPResult.itemOverhead
@@ -60,7 +60,7 @@ struct MCPChanges: MCPToolRun {
     /// The time after which a call returns what it has, although the feed has not caught up.
     private static let maxDuration = Duration.seconds(10)
 
-    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
+    init(_ arguments: MCPArguments) throws(GrepvineError) {
         cursor = arguments.cursor
         query.start = cursor.map(GrepvineFeedStart.cursor) ?? .now
         query.prefix = try arguments.keyBytes("prefix")
@@ -76,12 +76,12 @@ struct MCPChanges: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.changes(query)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         guard !isClosing else { return .finish(result) }
         guard case .changes(let batch) = response else {
-            throw GrepvineFailure(unexpected: response)
+            throw GrepvineError(unexpected: response)
         }
         let new = batch.events.compactMap(Self.item)
         let fits =
@@ -107,7 +107,7 @@ struct MCPChanges: MCPToolRun {
         switch event {
         case .change(let change):
             Item(
-                kind: change.kind.rawValue, key: MCPKeyText.encoded(change.key.bytes),
+                kind: "\(change.kind)", key: MCPKeyText.encoded(change.key.bytes),
                 version: change.version, contentType: change.contentType?.documentType,
                 value: change.value.map { MCPExcerpt($0) })
         case .flush(let version): Item(kind: "flush", version: version)

@@ -8,7 +8,7 @@ struct MCPKeyDelete: MCPToolRun {
     private let key: GrepvineKey
     private let version: GrepvineVersion?
 
-    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
+    init(_ arguments: MCPArguments) throws(GrepvineError) {
         (key, version) = (try arguments.key(), try arguments.version())
         let query = try arguments.grep([.content, .age]).query
         guard query.pattern.isEmpty, query.filter == GrepFilter() else {
@@ -26,7 +26,7 @@ struct MCPKeyDelete: MCPToolRun {
         return .send(.atomic(key, command))
     }
 
-    func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure) -> MCPToolStep {
+    func receive(_ response: Response, elapsed: Duration) throws(GrepvineError) -> MCPToolStep {
         switch WriteOutcome(response) {
         case .applied(_, let existed): .finish(MCPResult(deleted: existed ? 1 : 0, MCPCoverage()))
         case .unmet: throw MCPWrite.changed.with(.notApplied)
@@ -49,7 +49,7 @@ struct MCPPrefixDelete: MCPToolRun {
     static let maxKeys = 1000
     private static let maxDuration = Duration.seconds(10)
 
-    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
+    init(_ arguments: MCPArguments) throws(GrepvineError) {
         let prefix = try arguments.keyBytes("prefix")
         guard !prefix.isEmpty else { throw .badArgument("prefix must not be empty") }
         guard arguments.text("version") == nil else {
@@ -70,7 +70,7 @@ struct MCPPrefixDelete: MCPToolRun {
 
     mutating func start() -> MCPToolStep { list.start() }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         guard let index = next else {
@@ -87,7 +87,7 @@ struct MCPPrefixDelete: MCPToolRun {
         case .unmet: hasChangedKeys = true
         case .failed(let failure):
             let key = MCPKeyText.excerpt(list.listing.page.keys[index].key)
-            throw GrepvineFailure(
+            throw GrepvineError(
                 failure.code,
                 cause: "\(deleted) keys were deleted, then \(key) failed: \(failure.cause)",
                 outcome: deleted == 0 ? failure.outcome : .partial)

@@ -29,7 +29,7 @@ extension MCPTool {
             "counts": .array(of: .object(["value": .string, "count": .integer])),
             "ungrouped": .integer.described("Hits without a value at the path of count_by."),
         ]),
-        makeRun: { arguments throws(GrepvineFailure) in try MCPGrep(arguments) })
+        makeRun: { arguments throws(GrepvineError) in try MCPGrep(arguments) })
 
     /// The schema of a hit. It names the members only in its description, because the official
     /// Python client takes longer to validate them than the cluster takes to search.
@@ -60,7 +60,7 @@ struct MCPGrep: MCPToolRun {
     private var summary = GrepSummary()
     private let includesTimes: Bool
 
-    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
+    init(_ arguments: MCPArguments) throws(GrepvineError) {
         let grep = try arguments.grep(GrepOption.Role.allCases, defaultPattern: nil)
         (query, includesTimes) = (grep.query, grep.includesTimes)
         if arguments.text("order") == "newest" { query.order = .newestFirst }
@@ -77,13 +77,13 @@ struct MCPGrep: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.grep(query)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         if case .topology(let topology) = response, let position {
             return finish(GrepCursor.text(at: position, of: query, cluster: topology.clusterID))
         }
-        guard case .hits(let batch) = response else { throw GrepvineFailure(unexpected: response) }
+        guard case .hits(let batch) = response else { throw GrepvineError(unexpected: response) }
         for index in batch.hits.indices where !isFull { add(index, of: batch.hits) }
         let hasAge = query.filter.newerThan != nil || query.filter.olderThan != nil
         guard let last = batch.summary else {

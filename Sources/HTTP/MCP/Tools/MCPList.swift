@@ -20,7 +20,7 @@ extension MCPTool {
         output: .covered([
             "keys": .array(of: .object(["key": .string, "version": .string])),
             "prefixes": .array(of: .string),
-        ]), makeRun: { arguments throws(GrepvineFailure) in try MCPList(arguments) })
+        ]), makeRun: { arguments throws(GrepvineError) in try MCPList(arguments) })
 }
 
 /// One page of a listing at QUORUM.
@@ -29,7 +29,7 @@ struct MCPList: MCPToolRun {
     /// The cluster's ID, once a grep has needed a cursor.
     private var cluster: NodeID?
 
-    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
+    init(_ arguments: MCPArguments) throws(GrepvineError) {
         listing = try KeyListing(
             prefix: arguments.keyBytes("prefix"), delimiters: [arguments.keyBytes("delimiter")],
             limit: arguments.integer("limit") ?? 200, cursor: arguments.cursor,
@@ -43,14 +43,14 @@ struct MCPList: MCPToolRun {
         return listing.nextGrep(cluster: cluster).map(MCPToolStep.send) ?? finish()
     }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         if case .topology(let topology) = response {
             cluster = topology.clusterID
             return start()
         }
-        guard case .hits(let batch) = response else { throw GrepvineFailure(unexpected: response) }
+        guard case .hits(let batch) = response else { throw GrepvineError(unexpected: response) }
         switch listing.add(batch, elapsed: elapsed) {
         case .nextBatch: return .send(.grepNext(stream: batch.stream))
         case .nextGrep: return start()

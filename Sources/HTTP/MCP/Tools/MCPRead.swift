@@ -25,7 +25,7 @@ extension MCPTool {
             "encodings": .array(of: .string),
             "encoding": .enumeration(["text", "base64", "escaped"]), "expires_at": .string.orNull,
             "first_line": .integer, "last_line": .integer, "total_lines": .integer,
-        ]), makeRun: { arguments throws(GrepvineFailure) in try MCPRead(arguments) })
+        ]), makeRun: { arguments throws(GrepvineError) in try MCPRead(arguments) })
 
     private static let lineNumbers = 1...Int(Int32.max)
 }
@@ -40,7 +40,7 @@ struct MCPRead: MCPToolRun {
 
     private static let maxLines = 2000
 
-    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
+    init(_ arguments: MCPArguments) throws(GrepvineError) {
         key = try arguments.key()
         let first = arguments.integer("first_line") ?? 1
         let last = arguments.integer("last_line") ?? .max
@@ -57,11 +57,11 @@ struct MCPRead: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.get(key, .quorum)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         switch try decoding?.receive(response) {
-        case nil: return try finish(GrepvineEntry(document: response, of: key))
+        case nil: return try finish(StoredEntry(document: response, of: key))
         case .send(let request): return .send(request)
         case .decode(let entry): return .decode(entry)
         case .finish(let found):
@@ -74,12 +74,12 @@ struct MCPRead: MCPToolRun {
 
     /// Returns whether a page is shown with escapes. Stored bytes are in Base64 instead, so that
     /// they can be written back.
-    private func needsEscapes(_ page: ArraySlice<UInt8>, of entry: GrepvineEntry) -> Bool {
+    private func needsEscapes(_ page: ArraySlice<UInt8>, of entry: StoredEntry) -> Bool {
         (!encodings.isEmpty || entry.contentType.isCollection)
             && String(validating: page, as: UTF8.self) == nil
     }
 
-    private func finish(_ entry: GrepvineEntry) throws(GrepvineFailure) -> MCPToolStep {
+    private func finish(_ entry: StoredEntry) throws(GrepvineError) -> MCPToolStep {
         guard cursor?.version ?? entry.version == entry.version else {
             throw .preconditionFailed("the document has changed; read it again without the cursor")
         }
@@ -114,7 +114,7 @@ struct MCPRead: MCPToolRun {
     }
 
     private func result(
-        _ entry: GrepvineEntry, _ page: [UInt8], from first: Int, of total: Int,
+        _ entry: StoredEntry, _ page: [UInt8], from first: Int, of total: Int,
         _ coverage: MCPCoverage
     ) -> MCPResult {
         var lines = page.split(separator: 10, omittingEmptySubsequences: false)
@@ -151,17 +151,17 @@ struct MCPRead: MCPToolRun {
         return ["\(extent) (\(encodings)). To edit or write it, read it with decode: false."]
     }
 
-    private static let badCursor = GrepvineFailure(
+    private static let badCursor = GrepvineError.notApplied(
         .badCursor, "the cursor is corrupt or belongs to a read of other lines")
 }
 
-extension GrepvineEntry {
+extension StoredEntry {
     /// Returns the document in the response to a get. Throws if there is none, or a collection.
-    init(document response: Response, of key: GrepvineKey) throws(GrepvineFailure) {
-        guard case .entry(let found) = response else { throw GrepvineFailure(unexpected: response) }
+    init(document response: Response, of key: GrepvineKey) throws(GrepvineError) {
+        guard case .entry(let found) = response else { throw GrepvineError(unexpected: response) }
         guard let entry = found else { throw .notFound(key) }
         guard !entry.contentType.isCollection else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .wrongType,
                 "the key holds a Redis \(entry.contentType.redisName), whose elements only grep"
                     + " and a read with decode can show")

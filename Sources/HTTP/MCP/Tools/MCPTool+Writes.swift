@@ -21,7 +21,7 @@ extension MCPTool {
             MCPParameter("if_absent", .flag, "Write only if the key does not exist."),
             MCPParameter("version", "Write only if the document still has this version."),
         ], output: .object(["key": .string, "version": .string]),
-        makeRun: { arguments throws(GrepvineFailure) in try MCPWrite(writing: arguments) })
+        makeRun: { arguments throws(GrepvineError) in try MCPWrite(writing: arguments) })
 
     static let edit = MCPTool(
         name: "edit", title: "Edit a document",
@@ -38,7 +38,7 @@ extension MCPTool {
             MCPParameter("replace_all", .flag, "Replace every occurrence."),
             MCPParameter("version", "Edit only if the document still has this version."),
         ], output: .object(["key": .string, "version": .string, "replacements": .integer]),
-        makeRun: { arguments throws(GrepvineFailure) in try MCPWrite(editing: arguments) })
+        makeRun: { arguments throws(GrepvineError) in try MCPWrite(editing: arguments) })
 
     static let delete = MCPTool(
         name: "delete", title: "Delete documents",
@@ -51,7 +51,7 @@ extension MCPTool {
             MCPParameter(
                 "prefix", "Delete the keys that begin with this text. End a folder with /."),
         ] + MCPParameter.grep([.content, .age]), output: .covered(["deleted": .integer]),
-        makeRun: { arguments throws(GrepvineFailure) in
+        makeRun: { arguments throws(GrepvineError) in
             guard (arguments.text("key") == nil) != (arguments.text("prefix") == nil) else {
                 throw .badArgument("exactly one of key and prefix is required")
             }

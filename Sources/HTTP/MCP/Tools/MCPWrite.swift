@@ -29,7 +29,7 @@ struct MCPWrite: MCPToolRun {
     static let maxAttempts = 100
     private static let maxDuration = Duration.seconds(10)
 
-    init(writing arguments: MCPArguments) throws(GrepvineFailure) {
+    init(writing arguments: MCPArguments) throws(GrepvineError) {
         (key, version) = (try arguments.key(), try arguments.version())
         var content = arguments.bytes("content")
         if arguments.text("encoding") == "base64" {
@@ -53,7 +53,7 @@ struct MCPWrite: MCPToolRun {
         }
     }
 
-    init(editing arguments: MCPArguments) throws(GrepvineFailure) {
+    init(editing arguments: MCPArguments) throws(GrepvineError) {
         (key, version) = (try arguments.key(), try arguments.version())
         change = .edit(
             try TextEdit(
@@ -63,16 +63,16 @@ struct MCPWrite: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.prefixRule(key)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         guard stage != .write else { return try conclude(response, elapsed: elapsed) }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             guard stage == .rule else {
-                return try write(over: GrepvineEntry(document: response, of: key))
+                return try write(over: StoredEntry(document: response, of: key))
             }
             guard case .prefixRule(let found) = response else {
-                throw GrepvineFailure(unexpected: response)
+                throw GrepvineError(unexpected: response)
             }
             rule = found
             if case .replace(let value) = change, version == nil { return try write(value, nil) }
@@ -87,7 +87,7 @@ struct MCPWrite: MCPToolRun {
         return .send(.get(key, .quorum))
     }
 
-    private mutating func write(over entry: GrepvineEntry) throws(GrepvineFailure) -> MCPToolStep {
+    private mutating func write(over entry: StoredEntry) throws(GrepvineError) -> MCPToolStep {
         guard version ?? entry.version == entry.version else { throw Self.changed }
         switch change {
         case .replace(let value): return try write(value, entry)
@@ -99,7 +99,7 @@ struct MCPWrite: MCPToolRun {
     }
 
     /// Returns the write of a value, which replaces `entry` or is independent of the old value.
-    private mutating func write(_ value: [UInt8], _ entry: GrepvineEntry?) throws(GrepvineFailure)
+    private mutating func write(_ value: [UInt8], _ entry: StoredEntry?) throws(GrepvineError)
         -> MCPToolStep
     {
         var value = value
@@ -115,7 +115,7 @@ struct MCPWrite: MCPToolRun {
                 rule: (rule.lifetime?.duration, schema))
             value = try plan.check(value) ?? value
         } catch {
-            throw GrepvineFailure(GrepvineFailure.Code(rawValue: error.code), error.reason)
+            throw GrepvineError.notApplied(GrepvineError.Code(rawValue: error.code), error.reason)
         }
         let (type, expiration) = (plan.type, plan.expiration)
         (stage, attempts) = (.write, attempts + 1)
@@ -128,13 +128,13 @@ struct MCPWrite: MCPToolRun {
         return .send(.atomic(key, AtomicCommand(batching: [command], if: .meets(precondition))))
     }
 
-    private mutating func conclude(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+    private mutating func conclude(_ response: Response, elapsed: Duration) throws(GrepvineError)
         -> MCPToolStep
     {
         switch WriteOutcome(response) {
         case .applied(let written, _): return .finish(result(written))
         case .unmet where mustBeAbsent:
-            throw GrepvineFailure.preconditionFailed("the key already exists").with(.notApplied)
+            throw GrepvineError.preconditionFailed("the key already exists").with(.notApplied)
         case .unmet where version != nil: throw Self.changed.with(.notApplied)
         case .unmet: break
         case .failed(let failure):
@@ -143,7 +143,7 @@ struct MCPWrite: MCPToolRun {
             }
         }
         guard attempts < Self.maxAttempts, elapsed < Self.maxDuration else {
-            throw GrepvineFailure(
+            throw GrepvineError(
                 .conflict, cause: "other clients changed the document in \(attempts) attempts",
                 outcome: .notApplied)
         }
@@ -161,7 +161,7 @@ struct MCPWrite: MCPToolRun {
         }
     }
 
-    static let changed = GrepvineFailure.preconditionFailed(
+    static let changed = GrepvineError.preconditionFailed(
         "the document no longer has that version, so it must be read again")
 }
 
@@ -172,7 +172,7 @@ enum WriteOutcome {
     /// The precondition did not hold.
     case unmet
     /// The message says whether the write may have been applied.
-    case failed(GrepvineFailure)
+    case failed(GrepvineError)
 
     init(_ response: Response) {
         switch response {
@@ -183,11 +183,11 @@ enum WriteOutcome {
                 self = .applied(version, existed: true)
                 return
             }
-            let code: GrepvineFailure.Code = cause == .tooLarge ? .tooLarge : .badRequest
+            let code: GrepvineError.Code = cause == .tooLarge ? .tooLarge : .badRequest
             let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
-            self = .failed(GrepvineFailure(code, message).with(.notApplied))
+            self = .failed(GrepvineError.notApplied(code, message).with(.notApplied))
         default:
-            var failure = GrepvineFailure(unexpected: response)
+            var failure = GrepvineError(unexpected: response)
             failure = failure.with(failure.outcome)
             if !failure.isDefinite { failure.message += ", so read the key before trying again" }
             self = .failed(failure)

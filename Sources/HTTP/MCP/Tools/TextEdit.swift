@@ -10,7 +10,7 @@ struct TextEdit {
     /// With it the search is linear for any input (Knuth, Morris and Pratt, 1977).
     private var borders: [Int32] = [0]
 
-    init(old: [UInt8], new: [UInt8], replacesAll: Bool) throws(GrepvineFailure) {
+    init(old: [UInt8], new: [UInt8], replacesAll: Bool) throws(GrepvineError) {
         guard !old.isEmpty else { throw .badArgument("old_text must not be empty") }
         (self.old, self.new, self.replacesAll) = (old, new, replacesAll)
         var matched = 0
@@ -21,23 +21,23 @@ struct TextEdit {
     }
 
     /// Returns the edited document and the number of replacements.
-    func applied(to value: [UInt8]) throws(GrepvineFailure) -> (value: [UInt8], count: Int) {
+    func applied(to value: [UInt8]) throws(GrepvineError) -> (value: [UInt8], count: Int) {
         var count = 0
         forEachOccurrence(in: value) { _ in count += 1 }
         guard count > 0 else {
-            throw GrepvineFailure(
-                GrepvineFailure.Code(rawValue: "no-match"),
+            throw GrepvineError.notApplied(
+                GrepvineError.Code(rawValue: "no-match"),
                 "old_text does not occur in the document")
         }
         guard count == 1 || replacesAll else {
-            throw GrepvineFailure(
-                GrepvineFailure.Code(rawValue: "ambiguous-match"),
+            throw GrepvineError.notApplied(
+                GrepvineError.Code(rawValue: "ambiguous-match"),
                 "old_text occurs \(count) times: add surrounding text, or set replace_all")
         }
         let size = value.count + count * (new.count - old.count)
         let limit = ClusterSetting.valueSizeRange.upperBound
         guard size <= limit else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .tooLarge, "the document would be \(size) bytes, the limit is \(limit)")
         }
         var (edited, copied) = ([UInt8](), 0)

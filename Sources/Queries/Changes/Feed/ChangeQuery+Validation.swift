@@ -7,25 +7,25 @@ extension ChangeQuery {
 
     /// Returns the query as a stream runs it: with bounded batches, and with the relative age of a
     /// followed grep converted to a time. Throws for an option that has no meaning in a stream.
-    func validated(at now: GrepvineTime) throws(GrepvineFailure) -> ChangeQuery {
+    func validated(at now: GrepvineTime) throws(GrepvineError) -> ChangeQuery {
         var query = self
         query.maxBatchEvents = min(max(1, maxBatchEvents), Self.batchLimits.events)
         query.maxBatchBytes = min(max(1, maxBatchBytes), Self.batchLimits.bytes)
         query.restriction = restriction ?? grep?.restriction
         let length = (grep?.keyPrefix ?? prefix).count
         guard length <= GrepvineKey.maxLength else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .tooLarge, "prefix is \(length) bytes, the limit is \(GrepvineKey.maxLength)")
         }
         guard var grep else { return query }
         if let option = meaninglessOption(of: grep) {
-            throw GrepvineFailure(.badRequest, "a followed grep cannot have \(option)")
+            throw GrepvineError.notApplied(.badRequest, "a followed grep cannot have \(option)")
         }
         try grep.checkLimits()
         do throws(PatternError) {
             _ = try LineMatcher(grep)
         } catch {
-            throw GrepvineFailure(.badPattern, error.description)
+            throw GrepvineError.notApplied(.badPattern, error.description)
         }
         grep.filter.resolveAges(at: now)
         (grep.consistency, grep.partitions) = (.one, nil)

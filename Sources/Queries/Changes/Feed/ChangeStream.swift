@@ -60,7 +60,7 @@ package final class ChangeStream {
     /// Whether the reader has, or finds in `output`, everything that precedes the journals.
     private var hasCursor: Bool
     /// The failure with which the next poll is answered, after which the stream is closed.
-    var failure: GrepvineFailure?
+    var failure: GrepvineError?
     /// Whether the front end encodes each batch in parts while its reader reads, and itself closes
     /// the stream of a reader that has stopped.
     var isStreamed = false
@@ -273,11 +273,11 @@ extension ChangeStream {
             // A new stream is refused, so that its reader backs off. An established one retries.
             guard sources[index].coverage == nil else { return }
             let name = context.name(of: envelope.sender)
-            failure = GrepvineFailure(
+            failure = GrepvineError.notApplied(
                 .overloaded, "node \(name) has too many readers of its changes")
         case .invalid:
             let name = context.name(of: envelope.sender)
-            failure = GrepvineFailure(.badPattern, "node \(name) cannot compile the query")
+            failure = GrepvineError.notApplied(.badPattern, "node \(name) cannot compile the query")
         }
     }
 
@@ -304,7 +304,7 @@ extension ChangeStream {
                 // The stream would begin with a gap, which another node can probably avoid.
                 guard absent.count * 2 < sources.count else {
                     let cause = "this node cannot reach any owner of \(uncovered) partitions"
-                    failure = GrepvineFailure(.unavailable, cause)
+                    failure = GrepvineError.notApplied(.unavailable, cause)
                     return false
                 }
             }
@@ -438,7 +438,7 @@ extension ChangeStream {
         case .batchStart(let batch, let clock):
             if let index { begin(batch, clock: clock, at: index, in: topology, context) }
             if batch.followsHole, context.configuration.plantedBugs.contains(.needlessGaps) {
-                emit(.gap(GrepvineGap(reason: .lost, partitions: 1)), context)
+                emit(.gap(FeedGap(reason: .lost, partitions: 1)), context)
             }
         case .batchEnd(let batch):
             guard let index else { break }
@@ -599,7 +599,7 @@ extension ChangeStream {
             // A gap stands for all earlier changes, so no journal has left out anything since.
             let all = PartitionSet(Array(Partition.all))
             for index in sources.indices { sources[index].becomeWitness(of: all) }
-            let gap = GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: lost)
+            let gap = FeedGap(reason: wasTrimmed ? .trimmed : .lost, partitions: lost)
             if !context.configuration.plantedBugs.contains(.silentGaps) {
                 emit(.gap(gap), context)
             }
@@ -1019,7 +1019,7 @@ extension ChangeStream {
 
     /// Reports a gap, which precedes any cursor that has passed the missing keys.
     private func reportUnsearched(_ partitions: Int, _ context: NodeContext) {
-        emit(.gap(GrepvineGap(reason: .unsearched, partitions: partitions)), context)
+        emit(.gap(FeedGap(reason: .unsearched, partitions: partitions)), context)
     }
 
     private var searchQuery: GrepQuery {

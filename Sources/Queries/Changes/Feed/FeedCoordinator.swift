@@ -46,7 +46,7 @@ package struct FeedCoordinator {
     package mutating func open(
         _ query: ChangeQuery, _ request: RequestID, _ context: NodeContext
     ) {
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             let query = try query.validated(at: context.now.wall)
             let cursor = try cursor(of: query, context)
             try checkLimits(query.restriction, context)
@@ -67,7 +67,8 @@ package struct FeedCoordinator {
             let text =
                 "stream of changes \(id) has ended or was not opened on this connection;"
                 + " a stream that is not read ends after a timeout, or when memory is short"
-            return context.reply(.failure(GrepvineFailure(.unknownStream, text)), to: request)
+            return context.reply(
+                .failure(GrepvineError.notApplied(.unknownStream, text)), to: request)
         }
         stream.beginPoll(request, context)
         schedule(stream)
@@ -205,16 +206,17 @@ package struct FeedCoordinator {
     }
 
     /// Returns the query's cursor, if it has one. Throws if this node cannot serve a stream yet.
-    private func cursor(of query: ChangeQuery, _ context: NodeContext) throws(GrepvineFailure)
+    private func cursor(of query: ChangeQuery, _ context: NodeContext) throws(GrepvineError)
         -> FeedCursor?
     {
         guard let topology = context.topology, context.time.isKnown || context.isSoleOwner else {
-            throw GrepvineFailure(.notReady, "this node has not yet learned the cluster time")
+            throw GrepvineError.notApplied(
+                .notReady, "this node has not yet learned the cluster time")
         }
         guard case .cursor(let text) = query.start else { return nil }
         let cursor = try FeedCursor(text, cluster: topology.clusterID)
         guard cursor.epoch <= topology.epoch else {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .notReady,
                 "the cursor was issued in epoch \(cursor.epoch), and this node is still in epoch"
                     + " \(topology.epoch)")
@@ -223,12 +225,12 @@ package struct FeedCoordinator {
     }
 
     private func checkLimits(_ restriction: GrepRestriction?, _ context: NodeContext)
-        throws(GrepvineFailure)
+        throws(GrepvineError)
     {
         if let restriction, let limit = restriction.maxConcurrent,
             slots.count(where: { $0?.query.restriction?.user == restriction.user }) >= limit
         {
-            throw GrepvineFailure(
+            throw GrepvineError.notApplied(
                 .rateLimited,
                 "too many streams of changes of user \(restriction.user) on this node, the limit"
                     + " is \(limit)")
@@ -236,7 +238,7 @@ package struct FeedCoordinator {
         let limit = min(context.limits.maxChangeStreams, FeedSlot.count)
         guard count >= limit else { return }
         context.metrics.overloaded += 1
-        throw GrepvineFailure(
+        throw GrepvineError.notApplied(
             .overloaded, "too many streams of changes on this node, the limit is \(limit)")
     }
 }

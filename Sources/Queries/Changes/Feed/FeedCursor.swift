@@ -39,7 +39,7 @@ package struct FeedCursor: Equatable {
     /// The maximum length in characters, which is enough for 4,000 members.
     private static let maxLength = 1280 << 10
 
-    static let invalid = GrepvineFailure(
+    static let invalid = GrepvineError.notApplied(
         .badCursor,
         "cursor is corrupt, or was not issued by the change feed of this cluster; start again"
             + " without it")
@@ -67,7 +67,7 @@ package struct FeedCursor: Equatable {
 
 extension FeedCursor {
     /// Decodes a client's cursor. Throws unless this cluster issued it.
-    init(_ text: String, cluster: NodeID) throws(GrepvineFailure) {
+    init(_ text: String, cluster: NodeID) throws(GrepvineError) {
         guard text.utf8.count <= Self.maxLength, let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
         var rest = body.span.bytes

@@ -7,7 +7,7 @@ package struct FeedSearch {
     enum Outcome: Equatable {
         /// The search has ended without searching all values of up to this many partitions.
         case finished(missing: Int)
-        case failed(GrepvineFailure)
+        case failed(GrepvineError)
     }
 
     /// The deadline of one grep, which is the longest that a grep may have.

@@ -4,5 +4,5 @@ package import GrepvineDistCore
 package struct FeedMetrics: Hashable, Sendable {
     /// Entries about which the key's other owners were asked.
     package var inspections: UInt64 = 0
-    package var gaps: [GrepvineGap.Reason: UInt64] = [:]
+    package var gaps: [FeedGap.Reason: UInt64] = [:]
 }

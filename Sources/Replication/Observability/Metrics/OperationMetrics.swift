@@ -29,7 +29,7 @@ package struct OperationMetrics: Sendable {
     private var errors = Frontend.allCases.map { _ in
         Dictionary(
             uniqueKeysWithValues: [
-                GrepvineFailure.Code.unavailable, .timedOut, .overloaded, .notReady, .clockSkew,
+                GrepvineError.Code.unavailable, .timedOut, .overloaded, .notReady, .clockSkew,
             ]
             .map { ($0.rawValue, UInt64(0)) })
     }

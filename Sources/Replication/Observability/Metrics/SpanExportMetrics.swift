@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// Counts of the spans that one node has passed to its sink, by outcome.
 package struct SpanExportMetrics: Hashable, Sendable {

@@ -83,7 +83,7 @@ package final class OpenSpan {
     }
 
     /// Ends the span, unless it has ended already.
-    package func end(_ error: GrepvineFailure.Code? = nil) {
+    package func end(_ error: GrepvineError.Code? = nil) {
         guard isOpen else { return }
         isOpen = false
         if let error { fail(error.rawValue) }

@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 import GrepvineTransport
 
 /// The data of one span, with times on the monotonic clock.

@@ -167,7 +167,7 @@ extension SpanRecorder {
     /// Ends all spans, because the node stops.
     package func endAll() { end(.cancelled) { _ in true } }
 
-    private func end(_ error: GrepvineFailure.Code, where condition: (OpenSpan) -> Bool) {
+    private func end(_ error: GrepvineError.Code, where condition: (OpenSpan) -> Bool) {
         guard !open.isEmpty else { return }
         for (_, span) in open.filter({ condition($0.value) }).sorted(by: { $0.key < $1.key }) {
             span.end(error)

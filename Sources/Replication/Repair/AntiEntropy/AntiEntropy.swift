@@ -1195,11 +1195,11 @@ extension AntiEntropy {
     /// Handles an operator's repair request, and starts comparisons if it asks for them. Returns a
     /// failure if this node does not own the requested partition.
     package mutating func start(_ request: RepairRequest, _ context: NodeContext)
-        -> GrepvineFailure?
+        -> GrepvineError?
     {
         if let partition = request.partition, !context.isOwner(of: partition) {
             let text = "this node is not an owner of partition \(partition.number)"
-            return GrepvineFailure(.notOwner, text)
+            return GrepvineError.notApplied(.notOwner, text)
         }
         guard request.startsRepair else { return nil }
         if let partition = request.partition {

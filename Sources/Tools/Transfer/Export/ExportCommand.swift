@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineDocuments
@@ -88,7 +88,7 @@ private struct ExportRun {
     }
 
     private mutating func write(
-        _ key: GrepvineKey, _ result: Result<GrepvineEntry, GrepvineFailure>
+        _ key: GrepvineKey, _ result: Result<StoredEntry, GrepvineError>
     ) {
         var line: [UInt8] = []
         switch result {
@@ -114,7 +114,7 @@ private struct ExportRun {
     }
 }
 
-extension GrepvineEntry {
+extension StoredEntry {
     /// The value, with the elements of a large hash or set sorted. Their stored order depends on
     /// how the collection grew, so the exports of equal data would otherwise differ.
     fileprivate var exportedContents: (bytes: [UInt8], expiry: GrepvineTime?) {

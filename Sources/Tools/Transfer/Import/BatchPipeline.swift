@@ -1,11 +1,11 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 
 /// The batches of an import that are in flight. Their number and size are bounded, their results
 /// are taken in the order of the input, and two batches that name the same key never overlap.
 /// An ordered batch waits for all earlier ones, because a retry gives their lines new versions.
 struct BatchPipeline {
-    typealias Send = @Sendable (ImportBatch) async throws(GrepvineFailure) -> IngestResult
+    typealias Send = @Sendable (ImportBatch) async throws(GrepvineError) -> IngestResult
 
     /// The result of a batch, and the position in the input up to which all lines are handled.
     struct Acknowledgement {
@@ -60,7 +60,7 @@ struct BatchPipeline {
     }
 
     /// Waits for the oldest batch; nil if none is in flight. A failure cancels the later ones.
-    mutating func next() async throws(GrepvineFailure) -> Acknowledgement? {
+    mutating func next() async throws(GrepvineError) -> Acknowledgement? {
         guard !pending.isEmpty else { return nil }
         let oldest = pending.removeFirst()
         do {
@@ -69,7 +69,7 @@ struct BatchPipeline {
                 result: result, endOffset: oldest.bytes.upperBound, lines: oldest.lines)
         } catch {
             await cancel()
-            throw GrepvineFailure(callError: error)
+            throw GrepvineError(callError: error)
         }
     }
 

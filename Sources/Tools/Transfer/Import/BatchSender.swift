@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineDocuments
@@ -45,7 +45,7 @@ final class BatchSender: @unchecked Sendable {
     }
 
     /// Stores a batch. After a failure, some of its lines may be stored.
-    func send(_ batch: ImportBatch) async throws(GrepvineFailure) -> IngestResult {
+    func send(_ batch: ImportBatch) async throws(GrepvineError) -> IngestResult {
         var result = batch.rejections
         for step in batch.steps {
             switch step {
@@ -57,7 +57,7 @@ final class BatchSender: @unchecked Sendable {
     }
 
     private func ingest(_ documents: DocumentBuffer, _ isOrdered: Bool)
-        async throws(GrepvineFailure)
+        async throws(GrepvineError)
         -> IngestResult
     {
         var batch = template
@@ -67,11 +67,11 @@ final class BatchSender: @unchecked Sendable {
         // Every attempt writes the same keys in the same order, so their counts do not add up.
         var (stored, attempted) = (0, 0)
         defer { addToTotals(stored: stored, of: attempted) }
-        return try await retries.run { () throws(GrepvineFailure) in
+        return try await retries.run { () throws(GrepvineError) in
             let (node, start) = (nextNode(isOrdered), SystemClock.instant())
             defer { adjustWindow(latency: SystemClock.instant() - start) }
             var hasCounts = false
-            do throws(GrepvineFailure) {
+            do throws(GrepvineError) {
                 let result = try await client.ingest(batch, at: node, timeout: timeout.current)
                 hasCounts = true
                 stored = max(stored, result.stored)
@@ -108,7 +108,7 @@ final class BatchSender: @unchecked Sendable {
         }
     }
 
-    private func restore(_ record: ExportRecord, line: Int) async throws(GrepvineFailure)
+    private func restore(_ record: ExportRecord, line: Int) async throws(GrepvineError)
         -> IngestResult
     {
         func rejection(_ code: String, _ reason: String) -> IngestResult {

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineTransport
@@ -106,7 +106,7 @@ private struct Importer {
                     + (invocation.arguments.count > 1 ? " of \(input.name)" : "")
                     + (totals.unconfirmed > 0 ? more : ""))
             // The outcome of the last request may be that nothing was written.
-            if let failure = error as? GrepvineFailure, totals.stored + totals.unconfirmed > 0 {
+            if let failure = error as? GrepvineError, totals.stored + totals.unconfirmed > 0 {
                 throw failure.with(.partial)
             }
             throw error

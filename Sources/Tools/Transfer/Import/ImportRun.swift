@@ -40,7 +40,7 @@ final class ImportRun {
             maxDocumentSize: options.maxLineSize, offset: UInt64(start.offset), line: line,
             acceptsArrays: source is StreamReader, isText: options.isText)
         var pipeline = BatchPipeline(window: sender.window, offset: start.offset, line: line) {
-            [sender] batch throws(GrepvineFailure) in try await sender.send(batch)
+            [sender] batch throws(GrepvineError) in try await sender.send(batch)
         }
         var isAtEnd = false
         var flushTime = SystemClock.instant() + Self.flushInterval
@@ -68,7 +68,7 @@ final class ImportRun {
 
     private func submit(
         _ lines: DocumentSplitter.Batch, to pipeline: inout BatchPipeline
-    ) async throws(GrepvineFailure) {
+    ) async throws(GrepvineError) {
         let (batch, end) = (ImportBatch(lines, options), Int(lines.endOffset))
         pipeline.window = sender.window
         while pipeline.mustWait(batch, endOffset: end), let done = try await pipeline.next() {
@@ -77,7 +77,7 @@ final class ImportRun {
         pipeline.start(batch, endOffset: end, nextLine: lines.nextLine)
     }
 
-    private func drain(_ pipeline: inout BatchPipeline) async throws(GrepvineFailure) {
+    private func drain(_ pipeline: inout BatchPipeline) async throws(GrepvineError) {
         while let done = try await pipeline.next() { record(done) }
     }
 

@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 
@@ -52,7 +52,7 @@ final class ImportWorker {
 
     /// Releases the parts of importers on this host that were killed. The import then continues at
     /// once and in the order of the file. A wrong guess only causes work to be repeated.
-    private func releasePartsOfDeadProcesses() async throws(GrepvineFailure) {
+    private func releasePartsOfDeadProcesses() async throws(GrepvineError) {
         for (index, part) in job.parts.enumerated()
         where part.state == .claimed && part.worker.hasPrefix(hostPrefix) {
             let digits = part.worker.dropFirst(hostPrefix.count).prefix { $0 != ":" }
@@ -102,14 +102,14 @@ final class ImportWorker {
     @discardableResult
     private func report(
         _ position: ImportRun.Position, _ transition: Job.Transition, under lease: JobLease
-    ) async throws(GrepvineFailure) -> Bool {
+    ) async throws(GrepvineError) -> Bool {
         let progress = JobProgress(
             cursor: position.offset, counts: position.counts, errors: run.report.takeErrors())
         return try await send(.report(lease, progress, transition)) != nil
     }
 
     @discardableResult
-    private func send(_ request: JobRequest) async throws(GrepvineFailure) -> JobLease? {
+    private func send(_ request: JobRequest) async throws(GrepvineError) -> JobLease? {
         let reply = try await jobs.send(request)
         job = reply.job
         return reply.lease

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 
 /// The requests that an importer sends about its job, with retries.
@@ -8,8 +8,8 @@ struct JobCalls: Sendable {
     let client: GrepvineClient
     let retries: RetryPolicy
 
-    func send(_ request: JobRequest) async throws(GrepvineFailure) -> (job: Job, lease: JobLease?) {
-        try await retries.run { () throws(GrepvineFailure) in try await client.job(request) }
+    func send(_ request: JobRequest) async throws(GrepvineError) -> (job: Job, lease: JobLease?) {
+        try await retries.run { () throws(GrepvineError) in try await client.job(request) }
     }
 
     /// Returns the unfinished job of an import, or starts a new one.
@@ -38,9 +38,9 @@ struct JobCalls: Sendable {
     }
 
     /// Returns nil if a job of another user has the ID.
-    private func create(_ work: ImportJob, id: String) async throws(GrepvineFailure) -> Job? {
-        try await retries.run { () throws(GrepvineFailure) in
-            do throws(GrepvineFailure) {
+    private func create(_ work: ImportJob, id: String) async throws(GrepvineError) -> Job? {
+        try await retries.run { () throws(GrepvineError) in
+            do throws(GrepvineError) {
                 return try await client.job(.create(.importFile(work), id: id, restarts: true)).job
             } catch  where error.code == .jobExists {
                 return nil
@@ -48,7 +48,7 @@ struct JobCalls: Sendable {
         }
     }
 
-    private func find(_ id: String) async throws(GrepvineFailure) -> Job? {
+    private func find(_ id: String) async throws(GrepvineError) -> Job? {
         do {
             return try await send(.show(id)).job
         } catch  where error.code == .unknownJob {

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineDocuments
 
@@ -105,7 +105,7 @@ struct LoadRun {
             // The extension is wrong, so the content decides.
             type = GrepvineContentType(path: [], content: bytes)
         }
-        do throws(GrepvineFailure) {
+        do throws(GrepvineError) {
             try await client.setWithRetries(key, bytes, type, at: level)
             return .stored(bytes: bytes.count)
         } catch {
@@ -127,9 +127,10 @@ extension GrepvineClient {
         _ key: GrepvineKey, _ bytes: [UInt8], _ type: GrepvineContentType,
         expiration: GrepvineExpiration = .never,
         at level: GrepvineConsistency?
-    ) async throws(GrepvineFailure) {
+    ) async throws(GrepvineError) {
+        let keys = keyspace(of: [UInt8].self, contentType: type).with(consistency: level)
         _ = try await RetryPolicy.run(attempts: 6, while: \.isRetryable) {
-            try await set(key, bytes, contentType: type, expiration: expiration, consistency: level)
+            try await keys.set(key, bytes, expiration: expiration)
         }
     }
 }

@@ -1,4 +1,4 @@
-import GrepvineClient
+import Grepvine
 import GrepvineDistCore
 import GrepvineTransport
 
@@ -45,7 +45,7 @@ struct Migration {
                 DatabaseKeyPrefix.name(of: key.bytes, in: database) != nil
                     && RedisGlob.matches(pattern[...], key.bytes.dropFirst(prefix.count))
             }
-        } catch let failure as GrepvineFailure where failure.code == .permissionDenied {
+        } catch let failure as GrepvineError where failure.code == .permissionDenied {
             throw CommandError(
                 "these credentials may not list the keys that the copy could replace in database"
                     + " \(database); nothing was written; narrow the copy with --match or --prefix,"

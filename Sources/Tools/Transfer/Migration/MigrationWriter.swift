@@ -9,7 +9,7 @@ struct MigrationWriter: Sendable {
         /// The key cannot be copied, but others can.
         case rejected(reason: String)
         /// The cluster failed the write in a way that ends the copy.
-        case failed(GrepvineFailure)
+        case failed(GrepvineError)
     }
 
     enum Mode: Sendable {

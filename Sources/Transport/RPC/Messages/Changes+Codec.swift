@@ -115,10 +115,10 @@ extension MsgpackReader {
         case .flush: return .flush(try readVersion())
         case .gap:
             try enterArray(2)
-            guard let reason = GrepvineGap.Reason(rawValue: try readString()) else {
+            guard let reason = FeedGap.Reason(rawValue: try readString()) else {
                 throw .invalid("a known reason for a gap")
             }
-            return .gap(GrepvineGap(reason: reason, partitions: try readPartitionCount()))
+            return .gap(FeedGap(reason: reason, partitions: try readPartitionCount()))
         case .endOfExisting:
             guard try readNilIfPresent() else { throw .invalid("nil") }
             return .endOfExisting

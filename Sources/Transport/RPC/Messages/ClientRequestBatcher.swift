@@ -93,10 +93,12 @@ package struct BatchFrameReader {
         func field<Number: FixedWidthInteger & BitwiseCopyable>(_ offset: Int) -> Number {
             Number(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Number.self))
         }
+        let flags: UInt16 = field(RecordLayout.flags)
         let size = RecordLayout.size(
             keyLength: Int(field(RecordLayout.keyLength) as UInt16),
             valueLength: Int(field(RecordLayout.valueLength) as UInt32),
-            expires: field(RecordLayout.flags) & RecordLayout.expires != 0)
+            expires: flags & RecordLayout.expires != 0,
+            isStamped: flags & RecordLayout.isStamped != 0)
         let stored = UnsafeRawBufferPointer(rebasing: bytes.prefix(size))
         let id = rest.word(at: 0)
         guard let record = Record(decoding: stored.bytes, expecting: key(id)), take(8 + size) != nil

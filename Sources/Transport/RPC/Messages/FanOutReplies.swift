@@ -56,9 +56,9 @@ extension ReadCoordinator {
         switch outcome {
         case .value(let record) where record.key == key:
             .entry(
-                GrepvineEntry(
+                StoredEntry(
                     value: record.value, contentType: record.contentType, version: record.version,
-                    expiry: record.expiry, mayBeStale: mayBeStale))
+                    expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp))
         case .absent, .tombstone, .expired, .evicted: .entry(nil)
         case .value, .failed: nil
         }

@@ -19,13 +19,13 @@ extension MsgpackWriter {
         case .bound(let age, let time):
             writeBound(age: query[keyPath: age], time: query[keyPath: time])
         case .switches: write(query.switchBits)
-        case .output: write(UInt64(query.output.rawValue))
+        case .output: write(UInt64(query.output.number))
         case .binary: write(UInt64(query.binary.rawValue))
         case .keyPrefix: write(binary: query.keyPrefix)
         case .contentType: write(optional: query.filter.contentType.map { Int($0.rawValue) })
         case .atLeast: write(query.atLeast)
         case .consistency: write(query.consistency == .quorum)
-        case .order: write(UInt64(query.order.rawValue))
+        case .order: write(UInt64(query.order.number))
         case .grouping: write(grouping: query.grouping)
         case .partitions:
             guard let partitions = query.partitions else { return writeNil() }
@@ -125,7 +125,7 @@ extension MsgpackWriter {
 
 extension GrepQuery {
     fileprivate var switchBits: UInt64 {
-        var bits = UInt64(target.rawValue) << 12
+        var bits = UInt64(target.number) << 12
         for (bit, path) in Self.switches where self[keyPath: path] { bits |= 1 << bit }
         return bits
     }
@@ -314,7 +314,7 @@ extension MsgpackReader {
     /// would change the meaning of the query.
     private mutating func readSwitches(into query: inout GrepQuery) throws(MsgpackError) {
         let bits = try readUInt()
-        if let target = GrepQuery.Target(rawValue: UInt8(bits >> 12 & 7)) { query.target = target }
+        if let target = GrepQuery.Target(number: UInt8(bits >> 12 & 7)) { query.target = target }
         for (bit, path) in GrepQuery.switches { query[keyPath: path] = bits >> bit & 1 != 0 }
         guard query.switchBits == bits else { throw .invalid("known grep options") }
     }

@@ -96,9 +96,9 @@ package struct HandshakeWelcome: Hashable, Sendable {
 
 /// The reply that rejects a `HandshakeHello` and ends the connection.
 package struct HandshakeRejection: Hashable, Sendable {
-    package var failure: GrepvineFailure
+    package var failure: GrepvineError
 
-    package init(_ failure: GrepvineFailure) { self.failure = failure }
+    package init(_ failure: GrepvineError) { self.failure = failure }
 
     /// Creates the rejection for a caller that expects a different cluster. The message includes
     /// both cluster names, and both IDs if the names are equal.
@@ -109,7 +109,7 @@ package struct HandshakeRejection: Hashable, Sendable {
         let our = name(ours, idsDiffer ? oursID : nil)
         let their = name(theirs, idsDiffer ? theirsID : nil)
         return HandshakeRejection(
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .wrongCluster,
                 "this node belongs to cluster \(our), the caller expected cluster \(their)"))
     }
@@ -120,7 +120,7 @@ package struct HandshakeRejection: Hashable, Sendable {
         ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>
     ) -> HandshakeRejection {
         HandshakeRejection(
-            GrepvineFailure(
+            GrepvineError.notApplied(
                 .unsupportedProtocol,
                 "this node supports protocol versions \(ours.lowerBound) to"
                     + " \(ours.upperBound), the caller supports \(theirs.lowerBound) to"
@@ -132,9 +132,9 @@ package struct HandshakeRejection: Hashable, Sendable {
     }
 }
 
-extension GrepvineFailure.Code {
+extension GrepvineError.Code {
     /// The two sides of a connection have no protocol version in common.
-    package static let unsupportedProtocol = GrepvineFailure.Code(rawValue: "unsupported-protocol")
+    package static let unsupportedProtocol = GrepvineError.Code(rawValue: "unsupported-protocol")
 }
 
 extension HandshakeHello: MsgpackMessage {

@@ -62,7 +62,7 @@ extension MsgpackWriter {
         if let count { write(count: count) } else { writeNil() }
     }
 
-    package mutating func write(_ failure: GrepvineFailure) {
+    package mutating func write(_ failure: GrepvineError) {
         writeArray(count: 5)
         write(failure.code.rawValue)
         write(failure.message)
@@ -174,6 +174,11 @@ extension MsgpackReader {
         return value
     }
 
+    mutating func readCase<Case: NumberedCase>(_ expected: String) throws(MsgpackError) -> Case {
+        guard let value = Case(number: try readUInt8()) else { throw .invalid(expected) }
+        return value
+    }
+
     /// The upper bound of a count in a message.
     package static var maxCount: Int { ByteReader.maxCount }
 
@@ -189,14 +194,14 @@ extension MsgpackReader {
         try readNilIfPresent() ? nil : try readCount()
     }
 
-    package mutating func readFailure() throws(MsgpackError) -> GrepvineFailure {
+    package mutating func readFailure() throws(MsgpackError) -> GrepvineError {
         try enterArray(5)
-        let code = GrepvineFailure.Code(rawValue: try readString())
+        let code = GrepvineError.Code(rawValue: try readString())
         let message = try readString()
         let isDefinite = try readBool()
         let version = try readOptionalVersion()
         let epoch = try readNilIfPresent() ? nil : try readUInt()
-        return GrepvineFailure(
+        return GrepvineError(
             code, message, isDefinite: isDefinite, version: version, epoch: epoch)
     }
 

@@ -124,7 +124,7 @@ package struct WriteReplyMessage {
         }
     }
 
-    private static func reason(_ number: UInt64) -> GrepvineFailure.Code {
+    private static func reason(_ number: UInt64) -> GrepvineError.Code {
         switch number {
         case 1: .tooLarge
         case 2: .clockSkew

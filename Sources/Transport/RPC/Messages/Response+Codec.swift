@@ -141,13 +141,14 @@ extension MsgpackWriter {
         write(UInt64(tag.rawValue))
     }
 
-    package mutating func write(_ entry: GrepvineEntry) {
-        writeArray(count: 5)
+    package mutating func write(_ entry: StoredEntry) {
+        writeArray(count: 6)
         write(binary: entry.value)
         write(UInt64(entry.contentType.rawValue))
         write(entry.version)
         write(entry.expiry)
         write(entry.mayBeStale)
+        write(entry.stamp)
     }
 
     package mutating func write(_ receipt: GrepvineWriteReceipt) {
@@ -160,12 +161,12 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    package mutating func readEntry() throws(MsgpackError) -> GrepvineEntry {
-        try enterArray(5)
-        return GrepvineEntry(
+    package mutating func readEntry() throws(MsgpackError) -> StoredEntry {
+        try enterArray(6)
+        return StoredEntry(
             value: try readBytes(), contentType: GrepvineContentType(rawValue: try readUInt8()),
             version: try readVersion(), expiry: try readOptionalTime(),
-            mayBeStale: try readBool())
+            mayBeStale: try readBool(), stamp: try readUInt())
     }
 
     package mutating func readReceipt() throws(MsgpackError) -> GrepvineWriteReceipt {

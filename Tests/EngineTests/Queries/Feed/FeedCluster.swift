@@ -15,7 +15,7 @@ final class FeedCluster {
         let node: Int
         let session: UInt64
         var batches: [ChangeBatch] = []
-        var failure: GrepvineFailure?
+        var failure: GrepvineError?
         /// Whether each batch is followed by a request for the next.
         var isPolling = true
 
@@ -24,7 +24,7 @@ final class FeedCluster {
         var events: [ChangeEvent] { batches.flatMap(\.events) }
         var cursor: String { batches.last?.cursor ?? "" }
         var isCaughtUp: Bool { batches.last?.isCaughtUp ?? false }
-        var gaps: [GrepvineGap] {
+        var gaps: [FeedGap] {
             events.compactMap { if case .gap(let gap) = $0 { gap } else { nil } }
         }
 
@@ -36,7 +36,7 @@ final class FeedCluster {
             switch event {
             case .change(let change):
                 let value = change.value.map { "=" + text($0) } ?? ""
-                return "\(change.kind.rawValue) \(text(change.key.bytes))\(value)"
+                return "\(change.kind) \(text(change.key.bytes))\(value)"
             case .hit(let hit): return "hit \(text(hit.key.bytes))"
             case .flush: return "flush"
             case .gap(let gap): return "gap \(gap.reason.rawValue)"

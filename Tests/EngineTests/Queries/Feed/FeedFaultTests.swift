@@ -46,7 +46,7 @@ struct FeedFaultTests {
         #expect(reader.gaps.isEmpty)
         feed.restart(1, downFor: .zero)
         feed.run(for: .milliseconds(200))
-        #expect(reader.gaps == [GrepvineGap(reason: .lost, partitions: Partition.count)])
+        #expect(reader.gaps == [FeedGap(reason: .lost, partitions: Partition.count)])
     }
 
     @Test("the cursor after a gap does not lead to that gap again")
@@ -64,7 +64,7 @@ struct FeedFaultTests {
         feed.restart(2)
         let reader = feed.open(.cursor(cursor))
         let afterGap = try #require(reader.batches.first { !$0.events.isEmpty }?.cursor)
-        #expect(reader.gaps == [GrepvineGap(reason: .lost, partitions: Partition.count)])
+        #expect(reader.gaps == [FeedGap(reason: .lost, partitions: Partition.count)])
         #expect(feed.open(.cursor(afterGap)).lines.isEmpty)
     }
 

@@ -16,7 +16,7 @@ struct DisposableMemberTests {
     func shrinks() throws {
         let view = cache(.healthy(members: 3))
         #expect(try view.starting(.leave(["n2", "n3"])).topology.targetCopies == 1)
-        #expect(throws: GrepvineFailure.self) { try view.starting(.leave(["n1", "n2", "n3"])) }
+        #expect(throws: GrepvineError.self) { try view.starting(.leave(["n1", "n2", "n3"])) }
     }
 
     @Test("exactly the partitions of a cache that lose two of three owners are reset (M7)")

@@ -9,8 +9,7 @@ import Testing
 struct RemovalTests {
     private static let partition = Partition(number: 0)
 
-    private static func refusal(of change: TopologyChange, in view: ClusterView) -> GrepvineFailure?
-    {
+    private static func refusal(of change: TopologyChange, in view: ClusterView) -> GrepvineError? {
         do { _ = try view.topology(after: change) } catch { return error }
         return nil
     }

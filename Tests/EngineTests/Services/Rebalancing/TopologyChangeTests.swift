@@ -8,7 +8,7 @@ import Testing
 @Suite("Validation of topology changes")
 struct TopologyChangeTests {
     private func expectRefusal(
-        _ change: TopologyChange, in view: ClusterView, _ code: GrepvineFailure.Code,
+        _ change: TopologyChange, in view: ClusterView, _ code: GrepvineError.Code,
         _ reason: String,
         at location: SourceLocation = #_sourceLocation
     ) {

@@ -1,0 +1,74 @@
+public import GrepvineDistCore
+
+extension GrepvineKeyspace {
+    /// Streams the changes to the keyspace.
+    ///
+    /// The feed delivers the latest version of each changed key at least once, or else reports a
+    /// gap. It may skip intermediate versions. If its node fails, it continues at another one, and
+    /// drops versions that it has recently delivered. Writers never wait for it.
+    ///
+    /// Nothing is sent until iteration starts. With `.now`, every write that begins after the first
+    /// checkpoint is in the feed. Changes have complete keys and encoded values, so that one invalid
+    /// document does not end the feed; see ``id(of:)`` and ``value(of:)``.
+    ///
+    ///     for try await case .update(let change) in users.changes() {
+    ///         print(change.kind, change.key)
+    ///     }
+    ///
+    /// - Parameters:
+    ///   - prefix: The first bytes of the IDs. The default selects all that the user may read.
+    ///   - start: The point at which the feed begins.
+    ///   - includesValues: Whether each change of the kind `set` has the new value.
+    ///   - includesExpiries: Whether the expiry of a value is delivered as a change.
+    ///   - retryFor: How long a feed that has lost its node tries to continue before it throws.
+    /// - Returns: An endless sequence of events. Iterating it throws errors such as `badCursor`,
+    ///   `permissionDenied`, `unauthenticated` or `unreachable`.
+    public func changes(
+        prefix: some GrepvineBytesConvertible = "", from start: GrepvineFeedStart = .now,
+        includesValues: Bool = true, includesExpiries: Bool = false,
+        retryFor: Duration = .seconds(60)
+    ) -> some AsyncSequence<GrepvineFeedEvent<GrepvineChange>, any Error> & Sendable {
+        var query = ChangeQuery()
+        (query.prefix, query.start) = (key(for: prefix).bytes, start)
+        (query.includesValues, query.includesExpiries) = (includesValues, includesExpiries)
+        return Feed<GrepvineChange>(client: client, query: query, retryFor: retryFor) {
+            if case .change(let change) = $0 { change } else { nil }
+        }
+    }
+
+    /// Streams the existing matches of a grep, and then each new version of a document that
+    /// matches.
+    ///
+    /// Each hit has all matching lines of its version. A document that is deleted or stops matching
+    /// causes no event.
+    ///
+    /// - Parameters:
+    ///   - query: The search, which applies as in ``grep(_:)``. The existing matches are searched at
+    ///     QUORUM. The query must have no `limit`, `cursor`, `maxBytes` or `maxReplyBytes`.
+    ///   - start: The point at which the feed begins. With `.now`, existing matches are skipped.
+    ///   - retryFor: How long a feed that has lost its node tries to continue before it throws.
+    /// - Returns: An endless sequence of events. Iterating it throws `badPattern`, `badRequest`, or
+    ///   any error of a feed of changes.
+    public func follow(
+        _ query: GrepQuery, from start: GrepvineFeedStart = .existing,
+        retryFor: Duration = .seconds(60)
+    ) -> some AsyncSequence<GrepvineFeedEvent<GrepHit>, any Error> & Sendable {
+        var followed = ChangeQuery()
+        (followed.grep, followed.start) = (confined(query), start)
+        return Feed<GrepHit>(client: client, query: followed, retryFor: retryFor) {
+            if case .hit(let hit) = $0 { hit.decoded() } else { nil }
+        }
+    }
+
+    /// Decodes the value of a change. Returns nil for a delete or an expiry.
+    ///
+    /// - Throws: `badValue` if the value cannot be decoded, or if the change of a key that was set
+    ///   has no value.
+    public func value(of change: GrepvineChange) throws(GrepvineError) -> Value? {
+        guard change.kind == .set else { return nil }
+        guard let bytes = change.value else {
+            throw .notApplied(.badValue, "the change of \(change.key) has no value")
+        }
+        return try codec.decode(bytes, change.key)
+    }
+}

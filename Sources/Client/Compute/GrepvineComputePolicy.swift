@@ -1,0 +1,115 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// How `getOrCompute` stores a result, and when it computes it again. Use the same policy in all
+/// calls for a key. See <doc:CachingPatterns>.
+public struct GrepvineComputePolicy: Hashable, Sendable {
+    /// When a computed value stops being fresh: `.never`, `.at` a time, or `.after` a positive
+    /// duration.
+    public var expiration: GrepvineExpiration
+    /// How long the value is kept after `expiration`. During that time a call for one key returns it
+    /// at once, and starts one refresh in the background.
+    public var staleWhileRevalidate: Duration
+    /// How long calls return nil without computing after a closure has returned nil. It must be
+    /// positive, and counts as at most ten minutes. A write or delete of the key ends that time.
+    public var notFoundTTL: Duration?
+    /// The value's tags, for ``GrepvineClient/invalidate(tag:timeout:)``.
+    public var tags: [String]
+
+    /// Creates a policy. By default a value never expires, and "not found" is not remembered.
+    public init(
+        expiration: GrepvineExpiration = .never, staleWhileRevalidate: Duration = .zero,
+        notFoundTTL: Duration? = nil, tags: [String] = []
+    ) {
+        (self.expiration, self.staleWhileRevalidate) = (expiration, staleWhileRevalidate)
+        (self.notFoundTTL, self.tags) = (notFoundTTL, tags)
+    }
+}
+
+/// The rules by which one `getOrCompute` call judges entries and stores results.
+struct ComputeRules<Value: Sendable>: Sendable {
+    private let codec: ValueCodec<Value>
+    private let expiration: GrepvineExpiration
+    let staleWindow: Duration
+    /// Whether the caller accepts nil as a result.
+    let isOptional: Bool
+    /// Nil unless the caller accepts nil, and the policy remembers it.
+    let notFoundTTL: Duration?
+    let tags: TagSet
+
+    init(_ policy: GrepvineComputePolicy, _ codec: ValueCodec<Value>, isOptional: Bool) {
+        (self.codec, self.isOptional, tags) = (codec, isOptional, TagSet(policy.tags))
+        (expiration, staleWindow) = (policy.expiration, policy.staleWhileRevalidate.clamped)
+        notFoundTTL =
+            isOptional
+            ? policy.notFoundTTL.map { min($0.clamped, ComputeCommand.maxNotFoundTTL) } : nil
+    }
+
+    /// The reason why no result can be stored with this policy, if there is one.
+    var problem: GrepvineError? {
+        if expiration == .keep { return .notApplied(.badRequest, "a computed value has no expiry") }
+        if case .after(let ttl) = expiration, ttl <= .zero {
+            return .notApplied(.badRequest, "the time to live must be positive")
+        }
+        guard staleWindow < .zero || notFoundTTL.map({ $0 <= .zero }) == true else { return nil }
+        return .notApplied(.badRequest, "staleWhileRevalidate and notFoundTTL must be positive")
+    }
+
+    /// Returns the value of an entry; nil if it is of another type.
+    func value(of entry: StoredEntry) -> Value? {
+        entry.contentType.isCollection ? nil : try? codec.decode(entry.value, "")
+    }
+
+    /// Whether an entry is kept only to be served during a refresh.
+    func isStale(_ entry: StoredEntry, at now: @autoclosure () -> GrepvineTime) -> Bool {
+        guard staleWindow > .zero, let expiry = entry.expiry else { return false }
+        return expiry - now() <= staleWindow
+    }
+
+    /// Returns a result as it is stored. Its expiry includes the time for which it is served stale.
+    func stored(_ value: Value, stamp: UInt64) throws(GrepvineError) -> ComputeCommand.Value {
+        let expiration: GrepvineExpiration =
+            switch expiration {
+            case .never, .keep: .never
+            case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + staleWindow))
+            case .at(let time): .at(time + staleWindow)
+            }
+        return ComputeCommand.Value(
+            try codec.encode(value), codec.contentType, expiration, stamp: stamp)
+    }
+}
+
+/// The failure of a request that a computation can do without, as opposed to its closure's errors.
+struct CacheFailure: Error {
+    let cause: GrepvineError
+}
+
+extension GrepvineClient {
+    /// The cluster's time, as of the last reply to a computation.
+    var clusterTime: GrepvineTime { SystemClock.wall() + flights.clockOffset }
+
+    /// Whether `getOrCompute` runs its closure without the cluster after this failure.
+    func computes(despite failure: GrepvineError) -> Bool {
+        let refusals: [GrepvineError.Code] = [
+            .permissionDenied, .unauthenticated, .unauthorized, .tlsFailed,
+        ]
+        return !refusals.contains(failure.code)
+            && (configuration.computesDuringOutage || !failure.isRetryable)
+    }
+
+    /// Runs the closure of a computation, whose calls are operations of their own.
+    ///
+    /// - Parameter isStored: Whether the result may be stored. Its reads are then fenced.
+    func compute<Value>(isStored: Bool, _ body: () async throws -> Value) async throws -> Value {
+        instruments?.increment(.computations)
+        return try await KeyOperations.$isFenced.withValue(isStored || KeyOperations.isFenced) {
+            try await within(nil, body)
+        }
+    }
+
+    /// Logs an error that no caller receives. Its text is left out, because it may contain a key.
+    func log(_ name: String, _ error: any Error) {
+        let cause = (error as? CacheFailure)?.cause ?? error as? GrepvineError
+        instruments?.log(.warning, name, ["error": cause?.code.rawValue ?? "\(type(of: error))"])
+    }
+}

@@ -1,0 +1,193 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// The keys that begin with one prefix, and whose values have one type.
+///
+/// The methods take *IDs*, which are keys without the prefix. A key has 1 to 65,535 bytes, and a
+/// value at most the nodes' `max-value-size`. A keyspace stores nothing itself, so it is cheap to
+/// create, and other clients see ordinary keys.
+///
+///     let users = client.keyspace("users:", of: User.self)
+///     try await users.set(7, User(name: "Ada"))  // writes the key users:7
+///     let user = try await users.with(consistency: .one).get(7)
+///
+/// Every call can throw `CancellationError` or a ``GrepvineError``; <doc:Failures> lists the codes.
+public struct GrepvineKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
+    let prefix: [UInt8]
+    let codec: ValueCodec<Value>
+    private(set) var operations: KeyOperations
+
+    var client: GrepvineClient { operations.client }
+
+    /// Returns a copy of the keyspace with other options. Nil keeps an option as it is.
+    ///
+    /// - Parameters:
+    ///   - consistency: The level of reads and writes, in place of the configuration's. Reads then
+    ///     bypass the near cache. Atomic calls need a majority of the key's owners at every level,
+    ///     and searches treat every level but `one` as `quorum`.
+    ///   - timeout: The time limit for each call, in place of the configuration's.
+    ///   - session: The session whose earlier reads and writes each read and search must reflect.
+    public func with(
+        consistency: GrepvineConsistency? = nil, timeout: Duration? = nil,
+        session: GrepvineSession? = nil
+    ) -> Self {
+        var copy = self
+        copy.operations.consistency = consistency ?? operations.consistency
+        copy.operations.timeout = timeout?.clamped ?? operations.timeout
+        copy.operations.session = session ?? operations.session
+        return copy
+    }
+
+    /// Returns the complete key for an ID, for example for a Redis command.
+    public func key(for id: some GrepvineBytesConvertible) -> GrepvineKey {
+        GrepvineKey(prefix.isEmpty ? id.grepvineBytes : prefix + id.grepvineBytes)
+    }
+
+    /// Returns the ID of a complete key, such as that of a grep hit or a change. Returns nil if the
+    /// key is outside the keyspace.
+    public func id(of key: GrepvineKey) -> GrepvineKey? {
+        key.bytes.starts(with: prefix) ? droppingPrefix(of: key) : nil
+    }
+
+    func droppingPrefix(of key: GrepvineKey) -> GrepvineKey {
+        prefix.isEmpty ? key : GrepvineKey(Array(key.bytes.dropFirst(prefix.count)))
+    }
+
+    /// Reads a value, like Redis's `GET`.
+    ///
+    /// - Returns: The value, or nil if the key does not exist or has expired.
+    /// - Throws: `badValue` if the stored value cannot be decoded as `Value`, or `wrongType` if it
+    ///   is a collection. Only `[UInt8]` and `Data` can hold a collection, in an internal format.
+    public func get(_ id: some GrepvineBytesConvertible) async throws -> Value? {
+        let key = key(for: id)
+        guard let entry = try await operations.entry(of: key) else { return nil }
+        return try codec.value(of: entry, at: key)
+    }
+
+    /// Reads a value like ``get(_:)->Value?``, with its version and expiry.
+    ///
+    /// - Parameters:
+    ///   - id: The key without the prefix.
+    ///   - version: The oldest version to accept, taken from an entry or a receipt for this key. The
+    ///     call fails with `stale` if no responding owner has it. A session supplies it by itself.
+    public func entry(
+        _ id: some GrepvineBytesConvertible, atLeast version: GrepvineVersion? = nil
+    ) async throws -> GrepvineEntry<Value>? {
+        let key = key(for: id)
+        guard let entry = try await operations.entry(of: key, atLeast: version) else { return nil }
+        return GrepvineEntry(try codec.value(of: entry, at: key), entry)
+    }
+
+    /// Writes a value and replaces any existing one, like Redis's `SET`.
+    ///
+    /// - Parameters:
+    ///   - id: The key without the prefix.
+    ///   - value: The new value.
+    ///   - expiration: When the key expires. `.keep` needs a majority of the owners at every level.
+    ///   - version: To retry a write that may have been applied, the `version` of its error. Pass
+    ///     the same value and expiration. The write then takes effect at most once and never
+    ///     overwrites a newer one; it fails with `conflict` if a newer write may have come first.
+    /// - Returns: The version of the write.
+    /// - Throws: `badValue` if the value cannot be encoded. If an error's `isDefinite` is false, the
+    ///   write may have been applied.
+    @discardableResult
+    public func set(
+        _ id: some GrepvineBytesConvertible, _ value: Value,
+        expiration: GrepvineExpiration = .never, retrying version: GrepvineVersion? = nil
+    ) async throws -> GrepvineWriteReceipt {
+        let (key, bytes) = (key(for: id), try codec.encode(value))
+        return try await operations.write(key, as: .set) {
+            .set(key, value: bytes, codec.contentType, expiration, $0, retrying: version)
+        }
+    }
+
+    /// Deletes a key, like Redis's `DEL`.
+    ///
+    /// At `.quorum` and `.all`, a delete is a Paxos round: `existed` is exact, and an error has no
+    /// `version` to retry under.
+    ///
+    /// - Parameters:
+    ///   - id: The key without the prefix.
+    ///   - version: To retry a delete that may have been applied, the `version` of its error.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    @discardableResult
+    public func delete(
+        _ id: some GrepvineBytesConvertible, retrying version: GrepvineVersion? = nil
+    ) async throws -> GrepvineWriteReceipt {
+        let key = key(for: id)
+        return try await operations.write(key, as: .delete) { .delete(key, $0, retrying: version) }
+    }
+
+    /// Changes the expiry of a key of any type, like Redis's `PEXPIRE`, `PEXPIREAT` and `PERSIST`.
+    ///
+    /// The call needs a majority of the owners at every level, and resets the key's age.
+    ///
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    @discardableResult
+    public func setExpiration(
+        of id: some GrepvineBytesConvertible, to expiration: GrepvineExpiration
+    ) async throws -> GrepvineWriteReceipt {
+        let key = key(for: id)
+        return try await operations.write(key, as: .setExpiration) { .expire(key, expiration, $0) }
+    }
+
+    /// Returns the time that a key of any type has left on the cluster's clock, like Redis's
+    /// `PTTL`. Returns nil if no expiry is pending, because the key has none or does not exist.
+    public func timeToLive(of id: some GrepvineBytesConvertible) async throws -> Duration? {
+        guard let (entry, now) = try await operations.timedEntry(of: key(for: id)) else {
+            return nil
+        }
+        return entry.expiry.map { max(.zero, $0 - now) }
+    }
+}
+
+extension GrepvineClient {
+    /// Returns the keys that begin with a prefix, as values of one type. Nothing is sent.
+    ///
+    /// - Parameters:
+    ///   - prefix: The bytes that precede each ID, such as `users:`. The default selects all keys.
+    ///   - type: The type of the values. A `String` is stored as its text, and `[UInt8]` and `Data`
+    ///     as their bytes. Any other type is stored as JSON, by the configuration's `jsonEncoder`.
+    ///   - contentType: The format that readers and tools are told, such as `json` for strings that
+    ///     are already encoded. The default follows from `type`.
+    public func keyspace<Value: Codable>(
+        _ prefix: some GrepvineBytesConvertible = "", of type: Value.Type,
+        contentType: GrepvineContentType? = nil
+    ) -> GrepvineKeyspace<Value> {
+        var codec = ValueCodec<Value>(configuration)
+        codec.contentType = contentType ?? codec.contentType
+        return GrepvineKeyspace(
+            prefix: prefix.grepvineBytes, codec: codec, operations: KeyOperations(self))
+    }
+
+    /// All keys, with their values as text.
+    public var strings: GrepvineKeyspace<String> {
+        GrepvineKeyspace(prefix: [], codec: .text, operations: KeyOperations(self))
+    }
+
+    /// All keys, with their values as bytes.
+    public var bytes: GrepvineKeyspace<[UInt8]> {
+        GrepvineKeyspace(prefix: [], codec: .bytes, operations: KeyOperations(self))
+    }
+}
+
+/// A value with the metadata of its key.
+public struct GrepvineEntry<Value: Sendable>: Sendable {
+    /// The decoded value.
+    public let value: Value
+    /// The content type that the value was written with.
+    public let contentType: GrepvineContentType
+    /// The version of the write that produced the value, for example for a conditional write.
+    public let version: GrepvineVersion
+    /// The time at which the key expires, or nil if it does not expire.
+    public let expiry: GrepvineTime?
+    /// Whether a newer version may exist, because only one of several replicas was read.
+    public let mayBeStale: Bool
+
+    init(_ value: Value, _ stored: StoredEntry) {
+        (self.value, contentType, version) = (value, stored.contentType, stored.version)
+        (expiry, mayBeStale) = (stored.expiry, stored.mayBeStale)
+    }
+}
+
+extension GrepvineEntry: Equatable where Value: Equatable {}

@@ -1,0 +1,197 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// Searching, listing and deleting whatever matches.
+extension GrepvineKeyspace {
+    /// Searches the values of the keyspace in the whole cluster, and streams the hits in the query's
+    /// order.
+    ///
+    /// Nothing is sent until iteration starts. Leaving the loop early stops the search on every
+    /// node. Check the summary's `isComplete`: partitions and values that could not be searched are
+    /// reported there.
+    ///
+    ///     for try await event in client.strings.grep(GrepQuery("error|warning")) {
+    ///         switch event {
+    ///         case .hit(let document): print(document.key, document.matchingLines)
+    ///         case .summary(let summary): print(summary.isComplete)
+    ///         @unknown default: break
+    ///         }
+    ///     }
+    ///
+    /// The search reads one replica, unless the keyspace names another level. The keyspace's timeout
+    /// limits the whole search; without one, the search goes on while it makes progress. With a
+    /// session, it uses only replicas that have the newest 10,000 versions that the session has
+    /// seen, and is incomplete if none catches up in time.
+    ///
+    /// - Parameter query: The pattern and options. Its `keyPrefix` applies to IDs. Its globs and a
+    ///   pattern for the target `keys` apply to complete keys, which hits also have; see ``id(of:)``.
+    /// - Returns: A stream of hits followed by one summary. Iterating it throws errors such as
+    ///   `badPattern`, `badCursor`, `unreachable` or `disconnected`.
+    public func grep(_ query: GrepQuery) -> GrepStream { operations.grep(confined(query)) }
+
+    /// Lists the IDs in the order of their bytes.
+    ///
+    /// The IDs are fetched in pages as iteration needs them, so the listing is not a snapshot. It
+    /// has each ID at most once, and only those that the client's user may read. Unless the level is
+    /// `one`, it reflects all writes that a quorum had acknowledged before it began.
+    ///
+    ///     for try await id in users.ids() { print(id) }
+    ///
+    /// - Parameter prefix: The first bytes of the IDs. The default lists all.
+    /// - Returns: The IDs. If a partition cannot be listed, iteration throws an error such as
+    ///   `unavailable` or `timedOut` instead of omitting its keys.
+    public func ids(prefix: some GrepvineBytesConvertible = "")
+        -> some AsyncSequence<GrepvineKey, any Error> & Sendable
+    {
+        KeyStream(self, listing(prefix))
+    }
+
+    /// Returns the values that match a query, as ``grep(_:)`` finds them, with their IDs.
+    ///
+    /// The keys are found first, and their values are read as iteration needs them. A value that
+    /// is replaced in between is returned although it may no longer match.
+    ///
+    /// - Parameter query: The search. Its `limit` is the largest number of values.
+    /// - Returns: The values in the query's order. Iteration throws the error of a search or a
+    ///   read, also if a partition cannot be searched.
+    public func values(matching query: GrepQuery)
+        -> some AsyncSequence<(id: GrepvineKey, value: Value), any Error> & Sendable
+    {
+        ValueStream(self, confined(query))
+    }
+
+    /// Deletes all keys that match a query, like `grepvine grep --delete`.
+    ///
+    /// The nodes do the work as a job, and the call waits for it whatever the timeout. Cancellation
+    /// cancels the job. A key that is written after the call has begun stays. See <doc:Grep>.
+    ///
+    /// - Parameter query: The search, without limits, a cursor or an empty alternative. An empty
+    ///   pattern needs another condition in the query, such as a key prefix or a JSON path.
+    /// - Returns: The number of deleted keys.
+    /// - Throws: `badRequest` for an unsuitable query. Any other error is not definite: some keys
+    ///   may have been deleted, and `badValue` means that the search could not read some values.
+    @discardableResult
+    public func delete(matching query: GrepQuery) async throws -> Int {
+        // The nodes would take the keyspace's prefix for a condition.
+        guard
+            !query.pattern.isEmpty || !query.keyPrefix.isEmpty || query.filter != GrepFilter()
+                || query.target.isListing
+        else {
+            throw GrepvineError.notApplied(
+                .badRequest,
+                "the pattern is empty, and there is no other condition; nothing was sent")
+        }
+        defer { operations.session?.forgetAll() }
+        return try await client.delete(matching: confined(query))
+    }
+
+    /// Deletes all keys whose IDs begin with a prefix. Keys that are created meanwhile may stay.
+    ///
+    /// - Parameter prefix: The first bytes of the IDs. It and the keyspace's prefix must not both
+    ///   be empty.
+    /// - Returns: The number of deleted keys.
+    /// - Throws: The error of a listing or a delete, after which some keys may have been deleted.
+    @discardableResult
+    public func delete(prefix: some GrepvineBytesConvertible) async throws -> Int {
+        var query = listing(prefix)
+        guard !query.keyPrefix.isEmpty else {
+            throw GrepvineError.notApplied(.badRequest, "the prefix is empty; nothing was sent")
+        }
+        query.maxReplyBytes = 16 << 20
+        // A listing at level ONE could miss keys.
+        let lister = with(consistency: .quorum).operations
+        var pager = KeyPager(query)
+        return try await client.observe(.deleteMatching) {
+            var count = 0
+            do {
+                while !pager.isFinished {
+                    let result = try await delete(try await pager.next(lister).map(droppingPrefix))
+                    count += result.receipts.values.count(where: \.existed)
+                    try result.throwIfFailed()
+                    try pager.gaps.throwIfIncomplete()
+                }
+            } catch let error as GrepvineError where count > 0 {
+                throw error.with(.partial)
+            }
+            return count
+        }
+    }
+
+    func confined(_ query: GrepQuery) -> GrepQuery {
+        var query = query
+        query.keyPrefix = prefix + query.keyPrefix
+        return query
+    }
+
+    private func listing(_ prefix: some GrepvineBytesConvertible) -> GrepQuery {
+        var query = GrepQuery.listingKeys(withPrefix: key(for: prefix).bytes)
+        query.consistency = .quorum
+        return query
+    }
+}
+
+extension KeyOperations {
+    /// Searches with the options of the keyspace. Without a level, the query keeps its own.
+    func grep(_ query: GrepQuery) -> GrepStream {
+        var query = query
+        if let level = consistency ?? (Self.isFenced ? .quorum : nil) {
+            query.consistency = level == .one ? .one : .quorum
+        }
+        var stream = client.grep(query, timeout: timeout)
+        stream.session = session
+        return stream
+    }
+}
+
+extension GrepvineClient {
+    /// Creates the job of a deletion, and waits for it.
+    fileprivate func delete(matching query: GrepQuery) async throws -> Int {
+        // With an ID of its own, the client can repeat the request after a lost reply.
+        let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
+        return try await observe(.deleteMatching) {
+            var job: Job
+            do {
+                job = try await self.job(.create(.grep(GrepJob(query, .delete)), id: id)).job
+                var repliedAt = SystemClock.instant()
+                while !job.isFinished {
+                    try await Task.sleep(for: .milliseconds(100))
+                    do throws(GrepvineError) {
+                        job = try await self.job(.show(id)).job
+                        repliedAt = SystemClock.instant()
+                    } catch {
+                        let silence = SystemClock.instant() - repliedAt
+                        if error.isRetryable, silence < configuration.grepTimeout { continue }
+                        throw GrepvineError(error.code, cause: error.cause, outcome: .partial)
+                    }
+                }
+            } catch  where Task.isCancelled {
+                _ = try? await Task { try await jobs(.cancel(id)) }.value
+                throw CancellationError()
+            } catch let failure as GrepvineError
+                where failure.code == .timedOut || failure.code == .disconnected
+            {
+                throw GrepvineError(failure.code, cause: failure.cause, outcome: .partial)
+            }
+            if let failure = job.shortfall { throw failure }
+            return job.counts.applied
+        }
+    }
+}
+
+extension Job {
+    /// Why a finished deletion may have left keys that match; nil if it has not.
+    fileprivate var shortfall: GrepvineError? {
+        let (code, cause): (GrepvineError.Code, String)
+        if state != .completed {
+            let detail = errors.last.map { ": \($0.message)" } ?? ""
+            (code, cause) = (.unavailable, "job \(id) has ended as \(state.rawValue)\(detail)")
+        } else if counts.rejected > 0 {
+            (code, cause) = (.permissionDenied, "\(counts.rejected) keys could not be deleted")
+        } else if counts.unreadable > 0 {
+            (code, cause) = (.badValue, "\(counts.unreadable) values could not be searched")
+        } else {
+            return nil
+        }
+        return GrepvineError(code, cause: cause, outcome: .partial)
+    }
+}
