@@ -47,9 +47,12 @@ struct StampAndTagTests {
         #expect(test.merge(Self.tag) == .accepted)
         let counts = [test.liveKeys, test.statistics.expiringKeys, test.store.expiringInternalKeys]
         #expect(counts == [0, 0, 0])
-        for var record in Record.documents(0..<10_000) {
-            record.expiry = Self.expiry
+        // Like a lock, a tag starts as read, so it goes only when the main queue is under pressure.
+        for (index, var record) in Record.documents(0..<20_000).enumerated()
+        where test.record(Self.tag.key)?.kind == .value {
+            (record.version, record.expiry) = (.at(UInt64(index + 2)), Self.expiry)
             test.merge(record)
+            for _ in 0..<2 { _ = test.read(record.key) }
         }
         #expect(test.record(Self.tag.key)?.kind != .value)
     }
