@@ -170,4 +170,24 @@ struct CompletionBatchTests {
         #expect(!waits(afterCompleting: 2, at: .start + CompletionDelay.maxDelay))
         #expect(!waits(afterCompleting: 4, at: .start))
     }
+
+    @Test(
+        "a completed call waits only if its callers paused for less than its round trip",
+        arguments: [(50, true), (2000, false)])
+    func pause(microseconds: Int, waits: Bool) throws {
+        var (table, delay) = (FanOutTable(), CompletionDelay())
+        for _ in 0..<2 {
+            table.append(
+                FanOutRequest(
+                    table.nextID, Self.call(), GrepvineKey("k"), [], epoch: 1,
+                    ownerDeadline: deadline))
+        }
+        let sentAt = Instant.start + .microseconds(microseconds)
+        delay.end(resumingCallers: true, at: .start)
+        delay.recordSend(at: sentAt)
+        delay.recordCompletion(of: try #require(table[1]))
+        table.remove(1)
+        let result = delay.mustWait(for: table, at: sentAt + .microseconds(300))
+        #expect(result == waits)
+    }
 }

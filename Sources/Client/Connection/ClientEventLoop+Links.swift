@@ -255,7 +255,7 @@ extension ClientEventLoop {
 
     func flushAll() {
         readRotation = Int(fanOuts.nextID / PartitionOwnerLinks.callsPerRotation)
-        fanOuts.closeGroup()
+        if fanOuts.closeGroup() { completionDelay.recordSend(at: now) }
         // Links that are marked dirty meanwhile are left for the next call.
         let count = dirty.count
         for index in 0..<count {

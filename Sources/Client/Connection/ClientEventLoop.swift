@@ -175,7 +175,7 @@ final class ClientEventLoop: @unchecked Sendable {
         {
             return
         }
-        completionDelay = CompletionDelay()
+        completionDelay.end(resumingCallers: !completed.isEmpty, at: now)
         guard let batch = completionBatches.resume(&completed, submissions, at: now) else { return }
         Task.detached { await batch.run() }
     }

@@ -134,8 +134,12 @@ struct FanOutTable {
         entries.append(fanOut)
     }
 
-    /// Records that the fan-outs added so far have been sent.
-    mutating func closeGroup() { openGroup = nextID }
+    /// Records that the fan-outs added so far have been sent. Returns whether any are new.
+    @discardableResult
+    mutating func closeGroup() -> Bool {
+        defer { openGroup = nextID }
+        return openGroup != nextID
+    }
 
     /// Whether the caller of any fan-out of a group still waits for replies.
     func hasPendingCall(in group: UInt64) -> Bool {
