@@ -44,14 +44,15 @@ struct StampAndTagTests {
         configuration.evictsOnlyExpiring = onlyExpiring
         let test = TestStore()
         test.store = RecordStore(configuration: configuration)
+        test.store.setEvictionMode(.evicting)
         #expect(test.merge(Self.tag) == .accepted)
         let counts = [test.liveKeys, test.statistics.expiringKeys, test.store.expiringInternalKeys]
         #expect(counts == [0, 0, 0])
         // Like a lock, a tag starts as read, so it goes only when the main queue is under pressure.
-        for (index, var record) in Record.documents(0..<20_000).enumerated()
+        for (index, var record) in Record.documents(0..<5000).enumerated()
         where test.record(Self.tag.key)?.kind == .value {
             (record.version, record.expiry) = (.at(UInt64(index + 2)), Self.expiry)
-            test.merge(record)
+            #expect(test.merge(record) == .accepted)
             for _ in 0..<2 { _ = test.read(record.key) }
         }
         #expect(test.record(Self.tag.key)?.kind != .value)
