@@ -14,7 +14,7 @@ let configuration = GrepvineClientConfiguration(seeds: [
 try await withGrepvineClient(configuration) { client in
     let users = client.keyspace("users:", of: User.self)
     try await users.set(7, User(name: "Ada"), expiration: .after(.seconds(3600)))
-    print(try await users.get(7)?.name ?? "nobody")
+    print(try await users.get(7)?.name ?? "not found")
 
     try await users.update(7) { user in
         var user = user ?? User(name: "unknown")

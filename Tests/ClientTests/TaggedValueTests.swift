@@ -57,6 +57,27 @@ struct TaggedValueTests {
         }
     }
 
+    @Test("tags and stamps move with their partitions", .long)
+    func move() async throws {
+        try await withTestCluster(nodes: 3) { cluster in
+            let cache = try cluster.makeClient { $0.extendTimeouts() }.strings
+            func count(of text: String) async throws -> Int {
+                try await cache.getOrCompute(0..<500, policy: policy) { missing in
+                    Dictionary(uniqueKeysWithValues: missing.map { ($0, text) })
+                }.values.count { $0 == text }
+            }
+            #expect(try await count(of: "first") == 500)
+            let added = try await cluster.addNode()
+            try await cluster.waitUntilStable(timeout: .seconds(200))
+            try await cluster.removeNode(0)
+            #expect(try await count(of: "second") == 0)
+            let other = try cluster.servers[added].makeClient { $0.extendTimeouts() }
+            try await other.invalidate(tag: "shop:prices")
+            await other.shutdown()
+            #expect(try await count(of: "third") == 500)
+        }
+    }
+
     /// Reads through new clients. A batch computes whatever its first read does not find current,
     /// whereas a call for one key reads again.
     private func expectHits(of page: String, in cluster: GrepvineTestCluster) async throws {

@@ -27,7 +27,7 @@ struct Computation<Value: Sendable>: Sendable {
     /// The marker of the "not found" result that the lease record held at the last attempt.
     private var notFoundMarker: GrepvineVersion?
     /// The other holders that the lease has had while this client waited.
-    private var rivals: Set<[UInt8]> = []
+    private var otherHolders: Set<[UInt8]> = []
     /// The stamp of the tags from before `compute` started.
     private var stamp: UInt64 = 0
 
@@ -159,8 +159,8 @@ struct Computation<Value: Sendable>: Sendable {
         if state.hasValue, let outcome = try await read().outcome { return outcome }
         if try await isNotFound(state) { return notFound(state) }
         let leasedAt = try await acquire()
-        // A holder that leaves no value may be followed by many like it, as under a busy tag.
-        guard leasedAt != nil || rivals.count > 1 else {
+        // Wait only for the first holder. While a tag keeps changing, none can store a value.
+        guard leasedAt != nil || otherHolders.count > 1 else {
             return try await isNotFound(state) ? notFound(state) : nil
         }
         // The previous holder may have stored its value since the key was inspected.
@@ -352,7 +352,7 @@ extension Computation {
         (mayHoldLease, notFoundMarker) = (step.reply == .ok, nil)
         if case .bytes(let text) = step.reply {
             notFoundMarker = GrepvineVersion(String(decoding: text, as: UTF8.self))
-            if notFoundMarker == nil { rivals.insert(text) }
+            if notFoundMarker == nil { otherHolders.insert(text) }
         }
         return mayHoldLease ? step.sentAt : nil
     }

@@ -68,6 +68,9 @@ struct ComputeRules<Value: Sendable>: Sendable {
 
     /// Returns a result as it is stored. Its expiry includes the time for which it is served stale.
     func stored(_ value: Value, stamp: UInt64) throws(GrepvineError) -> ComputeCommand.Value {
+        invariant(
+            stamp != TagSet.invalidated && (stamp == 0) == tags.keys.isEmpty, rule: "C7",
+            "a result is stamped with generations that existed before its computation")
         let expiration: GrepvineExpiration =
             switch expiration {
             case .never, .keep: .never

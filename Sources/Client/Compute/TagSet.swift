@@ -42,9 +42,12 @@ struct TagSet: Hashable, Sendable {
         let entries = try await operations.entries(of: keys)
         var generations = keys.map { entries[$0]?.version ?? .zero }
         for (index, key) in keys.enumerated() where creating && entries[key] == nil {
-            generations[index] = try await operations.execute(
-                AtomicCommand(.createTag), on: key, isIdempotent: true
-            ).version
+            let (_, version) = try await operations.execute(
+                AtomicCommand(.createTag), on: key, isIdempotent: true)
+            generations[index] = version
+        }
+        guard !creating || !generations.contains(.zero) else {
+            throw GrepvineError.unexpectedResponse
         }
         return Self.stamp(of: generations)
     }

@@ -148,7 +148,7 @@ extension GrepvineClient {
     ///   - prefix: The bytes that precede each ID, such as `users:`. The default selects all keys.
     ///   - type: The type of the values. A `String` is stored as its text, and `[UInt8]` and `Data`
     ///     as their bytes. Any other type is stored as JSON, by the configuration's `jsonEncoder`.
-    ///   - contentType: The format that readers and tools are told, such as `json` for strings that
+    ///   - contentType: The content type to store with each value, such as `json` for strings that
     ///     are already encoded. The default follows from `type`.
     public func keyspace<Value: Codable>(
         _ prefix: some GrepvineBytesConvertible = "", of type: Value.Type,
