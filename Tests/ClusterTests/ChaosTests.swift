@@ -46,12 +46,15 @@ extension ClusterTests {
             return Dictionary(uniqueKeysWithValues: members.map { ($0.name, $0.liveness) })
         }
 
-        /// Writes the keys in one pipeline and returns the number of failed writes.
-        private static func write(_ cluster: ProcessCluster, _ keys: Range<Int>) throws -> Int {
+        /// Writes the keys in one pipeline. The first failure ends the test, which prints the logs.
+        private static func write(_ cluster: ProcessCluster, _ keys: Range<Int>) throws {
             let redis = try cluster.redis(0)
             try redis.socket.write(
                 keys.flatMap { RedisTestClient.command(["SET", "k:\($0)", "v\($0)"]) })
-            return try keys.count { _ in try redis.reply() != .ok }
+            for key in keys {
+                let reply = try redis.reply()
+                try #require(reply == .ok, "\(key): \(reply)")
+            }
         }
 
         /// Reads the keys in one pipeline through the given node and checks their values.
@@ -86,7 +89,7 @@ extension ClusterTests {
                 #expect(cluster.log(0).contains("chaos-enabled"))
                 // With one link down, the remaining node probes n3 on behalf of n1.
                 try await Self.apply(cluster, [0], ["partition", "--peer", "n3"])
-                #expect(try Self.write(cluster, 0..<200) == 0)
+                try Self.write(cluster, 0..<200)
                 #expect(try await Self.states(cluster, 1)["n3"] == .alive)
                 try await eventually("status reports the broken link") {
                     let status = try await ServerProcess.run(
@@ -101,7 +104,7 @@ extension ClusterTests {
                         try await Self.states(cluster, index)["n3"] == .dead
                     }
                 }
-                #expect(try Self.write(cluster, 200..<400) == 0)
+                try Self.write(cluster, 200..<400)
                 try #require(try await Self.count("dropped", in: cluster) > 0)
                 try await Self.apply(cluster, [0, 1], ["heal"])
                 for index in 0..<3 {
@@ -129,7 +132,7 @@ extension ClusterTests {
                         try await Self.states(cluster, index)["n3"] == .dead
                     }
                 }
-                #expect(try Self.write(cluster, 0..<500) == 0)
+                try Self.write(cluster, 0..<500)
                 // The connections of n3 stayed open, so only gossip shows that it is back.
                 try await Self.apply(cluster, [2], ["heal"])
                 try await eventually("n3 has the writes it missed") {
@@ -147,7 +150,7 @@ extension ClusterTests {
                     cluster, [0, 1, 2], ["set", "--drop", "10%", "--duplicate", "5%"])
                 // Pipelined writes share packets, so small batches are needed to send many.
                 for start in stride(from: 0, to: 500, by: 5) {
-                    #expect(try Self.write(cluster, start..<start + 5) == 0)
+                    try Self.write(cluster, start..<start + 5)
                 }
                 #expect(try await Self.count("dropped", in: cluster) > 5)
                 #expect(try await Self.count("duplicated", in: cluster) > 0)
@@ -167,7 +170,7 @@ extension ClusterTests {
                     ["set", "--direction", "out", "--delay", "50ms", "--for", "4s"])
                 let clock = ContinuousClock()
                 let started = clock.now
-                #expect(try Self.write(cluster, 0..<10) == 0)
+                try Self.write(cluster, 0..<10)
                 #expect(clock.now - started > .milliseconds(50))
                 let shown = try await Self.chaos(cluster, 0, ["show"])
                 #expect(shown.output.contains("all   out"), "\(shown.output)")
