@@ -83,7 +83,8 @@ final class ThreeNodeCluster {
         return counts
     }
 
-    private func deliver(
+    /// Passes encoded frames to a node, and returns the frame count per kind.
+    func deliver(
         _ frames: [UInt8], from sender: NodeID, to test: TestNode
     ) -> [PeerMessageKind: Int] {
         var counts: [PeerMessageKind: Int] = [:]
@@ -111,6 +112,13 @@ final class ThreeNodeCluster {
             reply += client.proceed()
         }
         return (reply, frames)
+    }
+
+    /// Makes the first node forward its next commands on a key to the second, as after a conflict.
+    func recordConflict(on key: String) {
+        let node = nodes[0].node
+        node.atomicCommands.proposer.conflicts.record(
+            node.store.hash(of: GrepvineKey(key)), node.context)
     }
 
     func advance(_ time: Duration) { for test in nodes { test.advance(time) } }

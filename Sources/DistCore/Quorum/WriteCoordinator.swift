@@ -188,6 +188,9 @@ package struct WriteCoordinator: Sendable {
         /// The replica has promised the key to a Paxos round, and stored nothing (rules C2, C3).
         /// It can give a conclusive reply once that round has finished.
         case promised
+        /// The replica has refused a conditional accept, and will refuse every copy of it. It can
+        /// get the version only from an owner that has accepted it (rule C14).
+        case baseMismatch
         /// The replica rejected the write and stored nothing.
         case refused(GrepvineError.Code)
         /// The request definitely did not reach the replica.
@@ -220,8 +223,8 @@ package struct WriteCoordinator: Sendable {
         /// The consistency level was reached. `acks` replicas hold the version or one that
         /// overwrote it.
         case written(GrepvineVersion, acks: Int)
-        /// A replica holds this newer version. If `isDefinite`, the write has lost: no quorum ever
-        /// held or will hold its version, so the caller can write again under a new one (rule W2).
+        /// The write must exceed this version. If `isDefinite`, it has lost: no quorum ever held or
+        /// will hold its own version, so the caller can write again under a new one (rule W2).
         case conflict(GrepvineVersion, isDefinite: Bool)
         case failed(QuorumFailure)
     }
@@ -320,6 +323,9 @@ extension WriteCoordinator {
         }
         if let supersedingVersion, needsQuorumRead {
             return finish(.conflict(supersedingVersion, isDefinite: true))
+        }
+        if replies.contains(.baseMismatch), isCertainlyAbsent {
+            return finish(.conflict(blockingVersion ?? version, isDefinite: true))
         }
         guard let blockingVersion else {
             return mayStillSucceed ? .wait : finish(.failed(quorumFailure(failureCode)))
@@ -462,6 +468,7 @@ extension WriteCoordinator {
             true
         case .notOwner, .overloaded, .promised, .refused: wasRetransmitted
         case .belowHorizon(_, let wasNeverHeld): !wasNeverHeld
+        case .baseMismatch: mayHaveBeenApplied
         case .superseded, .unreachable: false
         }
     }
@@ -469,12 +476,14 @@ extension WriteCoordinator {
 
 extension WriteCoordinator.Reply {
     /// Whether the replica holds or has held the version.
-    var isAck: Bool {
+    package var isAck: Bool {
         self == .accepted || self == .acceptedWhileRecovering || self == .acceptedWhileLocked
     }
 
-    /// Whether the write must be sent again when a promise has ended.
-    package var awaitsPromise: Bool { self == .promised || self == .acceptedWhileLocked }
+    /// Whether the write must be sent again when a promise has ended, which may be its own.
+    package var awaitsPromise: Bool {
+        self == .promised || self == .acceptedWhileLocked || self == .baseMismatch
+    }
 
     /// Whether the replica holds a higher version.
     var hasHigherVersion: Bool {
@@ -507,7 +516,7 @@ extension WriteCoordinator.Reply {
     /// Whether the replica failed: it neither accepted the version nor rejected it as too old.
     var isFailure: Bool {
         switch self {
-        case .overloaded, .promised, .refused, .unreachable, .lost, .notOwner: true
+        case .overloaded, .promised, .baseMismatch, .refused, .unreachable, .lost, .notOwner: true
         case .accepted, .acceptedWhileRecovering, .acceptedWhileLocked, .superseded,
             .supersededMayHaveHeld,
             .belowHorizon:
@@ -523,7 +532,7 @@ extension WriteCoordinator.Reply {
         case (nil, _): true
         case (.accepted, _): false
         case (_, .accepted): true
-        case (_, .unreachable): false
+        case (_, .unreachable), (.baseMismatch, .lost): false
         case (_, .lost): earlier?.isRetryable ?? true
         case (.superseded(let known), .superseded(let other)): other > known
         case (.superseded, _), (.belowHorizon, .notOwner): false

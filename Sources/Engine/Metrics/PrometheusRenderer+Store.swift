@@ -62,6 +62,11 @@ extension PrometheusRenderer {
                 + "the executing node came too late.",
             metrics.lateCommands)
         report.counter(
+            "one_phase_conflicts_total",
+            "Rounds of atomic commands (such as INCR) that failed in one phase, because another "
+                + "node had just written the key.",
+            metrics.onePhaseConflicts)
+        report.counter(
             "write_fences_total",
             "Times a write on this node asked for a rewrite of its key, because atomic commands "
                 + "or transactions kept it waiting.",

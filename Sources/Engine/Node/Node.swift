@@ -298,6 +298,8 @@ package final class Node {
         case .stepDue(let id): transactions.takeNextStep(id, context, replica)
         case .roundAccepted(let queue):
             atomicCommands.proposer.finishAcceptedRound(of: queue, context, replica)
+        case .roundBlocked(let queue):
+            atomicCommands.proposer.fenceBlockedRound(of: queue, context, replica)
         case .accept(let request): writes.write(request, context, replica)
         case .write(let write): writes.write(write, context, replica)
         case .mutate(let mutation, let client):

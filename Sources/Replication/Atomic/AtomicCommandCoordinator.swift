@@ -5,8 +5,9 @@ import GrepvineStorage
 /// The component that takes each atomic command to the proposer of its key, which may be this
 /// node's, and determines the outcome if that proposer fails (rule C6).
 ///
-/// All nodes choose the same proposer for a key, so that their commands do not preempt each other.
-/// Any node can propose at any time; ballots keep concurrent proposers safe.
+/// An owner tries its own clients' commands in one phase. For any other round all nodes choose the
+/// same proposer, so that their commands do not preempt each other. Any node can propose at any
+/// time; ballots keep concurrent proposers safe.
 package struct AtomicCommandCoordinator {
     /// The replicas' answers to the question whether a fenced command was applied.
     private struct OutcomeQuery {
@@ -51,6 +52,7 @@ package struct AtomicCommandCoordinator {
             Partition(of: key), queued.command.level, context.now.instant
         )
         var target = level == .all ? nil : context.healthyFirstOwner(of: partition, replica)
+        var queued = queued
         var ownerCount = context.routes.ownerCount(of: partition)
         if target == nil {
             if let quorumFailure = context.unavailability(of: partition, at: level) {
@@ -60,8 +62,16 @@ package struct AtomicCommandCoordinator {
             target = context.proposer(of: partition, replica)
             ownerCount = context.topology?.owners(of: partition).count ?? 0
         }
-        if target != context.id, queued.mayRunOnAnyOwner {
+        if target == context.id || !queued.mayRunOnAnyOwner {
+            queued.needsProposer = true
+        } else if !queued.command.mayWrite {
             target = context.nearestOwner(of: partition, replica) ?? target
+        } else if level == .quorum, context.allowsOnePhase(in: partition, replica),
+            !proposer.hasRecentConflict(on: key, context, replica)
+        {
+            target = context.id
+        } else {
+            queued.needsProposer = true
         }
         guard let target, let peer = context.peers.position(of: target) else {
             return proposer.propose(queued, on: key, context, replica)
@@ -258,7 +268,7 @@ package struct AtomicCommandCoordinator {
     package mutating func tick(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        proposer.releaseSpareCapacity()
+        proposer.tick(context)
         let now = context.now.instant
         guard hasForwarded, nextEarlyRecovery <= now else { return }
         let silent = context.peers.all.filter(\.health.isSilent).map(\.id)

@@ -34,6 +34,8 @@ package final class CommandQueue {
         var batch: [QueuedCommand] = []
         /// The round's ballot; nil for a read-only round, which needs no promise.
         var ballot: GrepvineVersion?
+        /// The condition of a one-phase round's accept; nil if the round prepares (rule C14).
+        var base: GrepvineVersion?
         /// Whether the round stores the value under its ballot even if no command changes it.
         var rewrites = false
         /// The round also rewrites a value whose version is below this one.
@@ -84,30 +86,19 @@ package final class CommandQueue {
 
     /// The proposer's own record of the key, and the round's result if a quorum has that record.
     struct LocalCopy {
-        enum Result {
-            /// The replies are complete, and the commands change nothing.
-            case unchanged
-            /// The replies are complete, and phase 2 is this one write.
-            case write(AcceptRequest)
-            /// The round needs the record again. It may have been evaluated already.
-            indirect case open(ReadCoordinator.Outcome, Evaluation?)
-        }
-
-        let version: GrepvineVersion
-        let hasValue: Bool
+        let outcome: ReadCoordinator.Outcome
+        /// Nil if the commands are applied only after phase 1.
+        var result: Evaluation?
         /// The memory that the round holds for the copy and its result, in bytes.
         var size = 0
-        var result = Result.unchanged
-
-        init(_ outcome: ReadCoordinator.Outcome) {
-            version = outcome.storedVersion
-            hasValue = if case .value = outcome { true } else { false }
-        }
 
         /// Whether a read has returned this record. A value and its expired form share a version.
-        func matches(_ outcome: ReadCoordinator.Outcome) -> Bool {
-            let other = LocalCopy(outcome)
-            return version == other.version && hasValue == other.hasValue
+        func matches(_ other: ReadCoordinator.Outcome) -> Bool {
+            switch (outcome, other) {
+            case (.value(let own), .value(let read)): own.version == read.version
+            case (.value, _), (_, .value): false
+            default: outcome.storedVersion == other.storedVersion
+            }
         }
     }
 
@@ -135,8 +126,8 @@ package final class CommandQueue {
     var waiting: [QueuedCommand] = []
     var state = State.idle
     private let roundStorage = Round()
-    /// Whether the next round must use a ballot, because the previous round found that it has to
-    /// write.
+    /// Whether the next round must prepare, because the previous one had a conflict or found that
+    /// it has to write.
     var needsPromise = false
     /// The collection's version at the time when a Paxos round last found one of its chunks
     /// missing.
@@ -145,6 +136,8 @@ package final class CommandQueue {
     var conflicts = 0
     /// The size of the chunks that an earlier attempt of the round has loaded.
     var chunkBytesLoaded = 0
+    /// Whether the key has another queue now, so that this one ends with its round.
+    var isDetached = false
     /// Whether a round was rejected for lack of space on the replicas.
     private var wasOutOfSpace = false
     /// The span of a traced command in the queue. The rounds belong to it until it ends.
@@ -182,20 +175,13 @@ package final class CommandQueue {
         return roundStorage
     }
 
-    /// Returns phase 2 of the round.
-    func acceptRequest(for record: Record, _ admission: WriteAdmission) -> AcceptRequest {
-        AcceptRequest(
-            record, for: .atomic(self), isSingleRecord: true, replies: round.forwardedReplies,
-            admission: admission, level: round.level)
-    }
-
     /// Discards the round. The storage of a few commands is kept for the next one.
     func endRound() {
         let round = round
         state = .idle
         round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
         round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
-        (round.stage, round.ballot, round.overwritten) = (.reading(nil), nil, 0)
+        (round.stage, round.ballot, round.base, round.overwritten) = (.reading(nil), nil, nil, 0)
         (round.rewrites, round.fenceLimit, round.isEvicted) = (false, .zero, false)
         (round.loadedChunks, round.addedChunks, round.droppedChunks) = ([:], [], [])
     }

@@ -26,8 +26,21 @@ struct CommandQueues {
     mutating func append(
         _ command: QueuedCommand, on key: GrepvineKey, _ store: borrowing RecordStore
     ) {
+        append(command, on: key) {
+            key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
+        }
+    }
+
+    /// Adds a command to the queue that has taken the place of a detached one.
+    mutating func append(_ command: QueuedCommand, toKeyOf detached: CommandQueue) {
+        append(command, on: detached.key) { detached.hash }
+    }
+
+    private mutating func append(
+        _ command: QueuedCommand, on key: GrepvineKey, storeHash: () -> KeyHash
+    ) {
         let hash = hash(of: key)
-        let slot = index.slot(of: hash) { slots[$0].key == key } ?? insert(key, hash, store)
+        let slot = index.slot(of: hash) { slots[$0].key == key } ?? insert(key, hash, storeHash())
         let queue = slots[slot]
         queue.waiting.append(command)
         markReady(queue)
@@ -35,9 +48,20 @@ struct CommandQueues {
 
     /// Continues with the queue's waiting commands after a round, or removes it if it has none.
     mutating func advance(_ queue: CommandQueue) {
+        guard !queue.isDetached else { return }
         guard queue.waiting.isEmpty else { return markReady(queue) }
         index.remove(hash(of: queue.key), slot: queue.slot)
         queue.reset(to: GrepvineKey([]), queue.hash)
+    }
+
+    /// Lets the key's other commands go on without waiting for the queue's round.
+    mutating func detach(_ queue: CommandQueue) {
+        guard !queue.isDetached else { return }
+        let successor = CommandQueue(slot: queue.slot)
+        successor.reset(to: queue.key, queue.hash)
+        swap(&successor.waiting, &queue.waiting)
+        (slots[queue.slot], queue.isDetached) = (successor, true)
+        advance(successor)
     }
 
     /// Schedules the queue's next round, unless it has one in flight or is backing off.
@@ -64,12 +88,9 @@ struct CommandQueues {
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
 
-    private mutating func insert(
-        _ key: GrepvineKey, _ indexKey: UInt64, _ store: borrowing RecordStore
-    ) -> Int {
+    private mutating func insert(_ key: GrepvineKey, _ indexKey: UInt64, _ hash: KeyHash) -> Int {
         let slot = index.insert(indexKey)
         if slot == slots.count { slots.append(CommandQueue(slot: slot)) }
-        let hash = key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
         slots[slot].reset(to: key, hash)
         return slot
     }

@@ -168,6 +168,11 @@ package struct PaxosPromises: Sendable {
         skipped.insert(stored..<end, of: hash)
     }
 
+    /// Notes that a conditional accept, which needs no promise, replaces the record of a key.
+    mutating func recordSkip(of range: Range<GrepvineVersion>, _ hash: KeyHash) {
+        skipped.insert(range, of: hash)
+    }
+
     /// For a version below the stored one: whether a round may have read an older record here, and
     /// written above the version.
     package func mayHaveSkipped(_ version: GrepvineVersion, of hash: KeyHash) -> Bool {

@@ -9,13 +9,15 @@ import GrepvineTransport
 /// In phase 1 (prepare), a majority of the key's replicas return their record and promise to accept
 /// no version below the ballot. In phase 2 (accept), the new record is sent to all replicas as an
 /// ordinary write whose version is the ballot. No other write can therefore come between a
-/// command's read and its write (rules C1, C2).
+/// command's read and its write (rules C1, C2). A one-phase round promises only on the local
+/// replica, and the others perform both phases when its accept arrives (rule C14).
 package struct Proposer {
     private(set) var queues: CommandQueues
     /// Number of commands that are queued or in a round.
     package private(set) var count = 0
     /// The memory in bytes that rounds hold for the local copies with which they have started.
     private(set) var localCopyBytes = 0
+    var conflicts = RecentConflicts()
     /// A buffer that is reused for each item of a batch frame.
     private var scratch = ByteWriter()
     /// The first request ID of each recent frame with forwarded commands, remembered so that a
@@ -34,7 +36,17 @@ package struct Proposer {
 
     func hasRound(on key: GrepvineKey) -> Bool { queues[key]?.state == .running }
 
-    package mutating func releaseSpareCapacity() { queues.releaseSpareCapacity() }
+    func hasRecentConflict(on key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica)
+        -> Bool
+    {
+        !conflicts.isEmpty
+            && conflicts.count(of: replica.store.hash(of: key), now: context.now.instant) > 0
+    }
+
+    mutating func tick(_ context: NodeContext) {
+        queues.releaseSpareCapacity()
+        conflicts.removeExpired(at: context.now.instant)
+    }
 
     /// Whether a queue may start a round.
     package var hasReady: Bool { queues.hasReady }
@@ -99,17 +111,60 @@ package struct Proposer {
             if limit == nil { round.rewrites = true }
         }
         let copy = plan(round, of: queue, context, replica)
+        if let ballot = round.ballot {
+            costlyInvariant(
+                round.batch.allSatisfy { ballot.clock <= $0.maxBallot }, rule: "C6",
+                "a forwarded command gets no ballot above the fence that its node would write")
+            if let copy, promiseLocally(ballot, for: copy, of: queue, context, replica) {
+                continueRound(of: queue, reading: copy.outcome, copy.result, context, replica)
+                return nil
+            }
+            if passToProposer(queue, context) { return nil }
+        }
         localCopyBytes += copy?.size ?? 0
         round.stage = .reading(copy)
-        costlyInvariant(
-            round.batch.allSatisfy { (round.ballot ?? .zero).clock <= $0.maxBallot }, rule: "C6",
-            "a forwarded command gets no ballot above the fence that its node would write")
         reportLargeRound(of: queue, context)
         return QuorumReadRequest(
             key: queue.key, ballot: round.ballot,
             purpose: .atomic(rewrites: round.rewrites), atLeast: .zero,
-            deadline: round.deadline, localCopy: copy.map { ($0.version, queue) },
+            deadline: round.deadline, localCopy: copy.map { ($0.outcome.storedVersion, queue) },
             isRetry: queue.conflicts > 0)
+    }
+
+    /// The number of recent conflicts after which even the key's proposer prepares. Each of the
+    /// two other owners causes one before it forwards its commands.
+    private static let maxOnePhaseConflicts = 3
+
+    /// Makes a new round a one-phase round, by promising its ballot on the local replica alone.
+    /// Returns false if the round must prepare (rule C14).
+    private mutating func promiseLocally(
+        _ ballot: GrepvineVersion, for copy: CommandQueue.LocalCopy, of queue: CommandQueue,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        let round = queue.round
+        guard copy.result?.hasChanged == true, copy.result?.isBelowFence == false, !round.rewrites,
+            !queue.needsPromise, round.level == .quorum,
+            context.allowsOnePhase(in: queue.hash.partition, replica),
+            !replica.isContended(queue.hash, context)
+        else { return false }
+        let conflicts = conflicts.count(of: queue.hash, now: context.now.instant)
+        guard
+            conflicts == 0
+                || conflicts < Self.maxOnePhaseConflicts
+                    && !round.batch.allSatisfy(\.mayRunOnAnyOwner)
+        else { return false }
+        let promised = queue.key.bytes.withUnsafeBytes {
+            replica.promise(
+                PaxosPrepareMessage(ballot, for: nil), on: $0, queue.hash, sharing: queue.key,
+                context)
+        }
+        guard promised != nil else { return false }
+        // In a full cache, the owners rarely agree on the bound up to which a key may be evicted.
+        let needsOnlyAbsence =
+            copy.outcome.version == nil
+            && !round.batch.contains { $0.command.hasVersionCondition || $0.command.isCompute }
+        round.base = needsOnlyAbsence ? .upperBound(ballot.clock) : copy.outcome.storedVersion
+        return true
     }
 
     /// Fails the commands of a new round that have timed out, or whose `maxBallot` the round's
@@ -155,7 +210,7 @@ package struct Proposer {
             return abortRound(of: queue, context.failure(for: quorumFailure), context, replica)
         }
         if !round.rewrites, let copy, copy.matches(outcome) {
-            return continueRound(of: queue, from: copy, context, replica)
+            return continueRound(of: queue, reading: copy.outcome, copy.result, context, replica)
         }
         continueRound(of: queue, reading: outcome, nil, context, replica)
     }
@@ -167,21 +222,7 @@ package struct Proposer {
         guard let copy = takeLocalCopy(of: queue.round) else {
             invariantFailure(rule: "C1", "the round has the copy that a quorum has confirmed")
         }
-        continueRound(of: queue, from: copy, context, replica)
-    }
-
-    private mutating func continueRound(
-        of queue: CommandQueue, from copy: CommandQueue.LocalCopy, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) {
-        switch copy.result {
-        case .unchanged:
-            finishUnchangedRound(
-                of: queue, at: copy.version, hasValue: copy.hasValue, context, replica)
-        case .write(let request): accept(request, in: queue.round, context)
-        case .open(let outcome, let result):
-            continueRound(of: queue, reading: outcome, result, context, replica)
-        }
+        continueRound(of: queue, reading: copy.outcome, copy.result, context, replica)
     }
 
     /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
@@ -213,7 +254,7 @@ package struct Proposer {
         if !result.hasChanged, result.after != nil {
             context.emit(.rewritten(version: ballot, original: result.version))
         }
-        write(result, of: queue, under: ballot, context)
+        write(result, of: queue, under: ballot, context, replica)
     }
 
     /// Replies to the commands of a round that writes nothing.
@@ -236,12 +277,40 @@ package struct Proposer {
 
     /// Starts phase 2.
     private func accept(
-        _ request: AcceptRequest, in round: CommandQueue.Round, _ context: NodeContext
+        _ record: Record, _ admission: WriteAdmission, of queue: CommandQueue,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
-        invariant(
-            request.record.version == round.ballot, rule: "C2", "a round writes under its ballot")
+        let round = queue.round
+        invariant(record.version == round.ballot, rule: "C2", "a round writes under its ballot")
+        costlyInvariant(
+            round.base == nil || mayAcceptInOnePhase(queue, context, replica), rule: "C14",
+            "the proposer of a conditional accept holds its promise, and needs one more owner")
         round.stage = .accepting
+        let request = AcceptRequest(
+            record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
+            admission: admission, level: round.level)
+        request.base = round.base
         context.emit(.accept(request))
+    }
+
+    private func mayAcceptInOnePhase(
+        _ queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        context.allowsOnePhase(in: queue.hash.partition, replica)
+            && (replica.promises.ballot(of: queue.hash) == queue.round.ballot
+                || context.configuration.plantedBugs.contains(.forgottenPromises))
+    }
+
+    /// Fences the key of a round whose accept is blocked, after which it is chosen or has lost. The
+    /// fence must not wait for that round, nor for another node, which may be the silent one.
+    package mutating func fenceBlockedRound(
+        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        invariant(queue.round.isAccepting, rule: "C2", "only a round in phase 2 is blocked")
+        queues.detach(queue)
+        let fence = QueuedCommand(
+            .fence(below: queue.round.ballot), for: .none, until: context.operationDeadline)
+        propose(fence, on: queue.key, context, replica)
     }
 
     /// Replies to the commands of a round whose write a quorum has accepted.
@@ -280,6 +349,13 @@ package struct Proposer {
             "a round that may have been applied is neither released nor repeated")
         let willRetry = failure.code == .conflict
         replica.deleteChunks(round.addedChunks, of: queue.key, context)
+        if willRetry, round.base != nil, let ballot = round.ballot {
+            replica.release(PromiseReleaseMessage(ballot: ballot, key: queue.key), context)
+            context.metrics.onePhaseConflicts += 1
+            conflicts.record(queue.hash, context)
+            queue.needsPromise = true
+            return requeueRound(of: queue, context)
+        }
         replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, context)
         guard !willRetry else { return backOff(queue, context) }
         finishRound(of: queue, .failure(failure), context)
@@ -319,25 +395,26 @@ package struct Proposer {
         of queue: CommandQueue, isBackingOff: Bool = false, _ context: NodeContext
     ) {
         queue.chunkBytesLoaded += queue.round.loadedChunks.values.reduce(0) { $0 + $1.count }
-        guard !passReadsToProposer(queue, context) else { return }
+        guard !passToProposer(queue, context) else { return }
         queue.waiting.insert(contentsOf: queue.round.batch, at: 0)
         queue.endRound()
         if isBackingOff { queue.state = .backingOff } else { queues.markReady(queue) }
     }
 
-    /// Ends a round of reads that has met a write. A ballot here would preempt the key's proposer,
-    /// which can order them with its writes instead. Returns false for any other round.
-    private mutating func passReadsToProposer(_ queue: CommandQueue, _ context: NodeContext)
-        -> Bool
-    {
+    /// Gives up a round that needs phase 1, because a prepare here would preempt the key's
+    /// proposer. Returns false if the round must run again in this queue.
+    private mutating func passToProposer(_ queue: CommandQueue, _ context: NodeContext) -> Bool {
         let round = queue.round
-        guard round.ballot == nil, round.batch.allSatisfy(\.mayRunOnAnyOwner)
-        else { return false }
+        guard queue.isDetached || round.batch.allSatisfy(\.mayRunOnAnyOwner) else { return false }
         for var queued in round.batch {
-            queued.needsProposer = true
-            context.emit(.execute(queued, queue.key))
+            if queued.mayRunOnAnyOwner {
+                queued.needsProposer = true
+                context.emit(.execute(queued, queue.key))
+                count -= 1
+            } else {
+                queues.append(queued, toKeyOf: queue)
+            }
         }
-        count -= round.batch.count
         queue.endRound()
         (queue.needsPromise, queue.chunkBytesLoaded) = (false, 0)
         queues.advance(queue)
@@ -347,7 +424,7 @@ package struct Proposer {
     /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
     private mutating func backOff(_ queue: CommandQueue, _ context: NodeContext) {
         context.metrics.atomicCommandRetries += 1
-        guard !passReadsToProposer(queue, context) else { return }
+        guard !passToProposer(queue, context) else { return }
         queue.needsPromise = true
         queue.conflicts += 1
         requeueRound(of: queue, isBackingOff: true, context)
@@ -387,27 +464,21 @@ package struct Proposer {
             assignBallot(to: round, if: mayWrite || queue.needsPromise, context)
             return nil
         }
-        var copy = CommandQueue.LocalCopy(stored)
+        var copy = CommandQueue.LocalCopy(outcome: stored)
         if case .value(let record) = stored { copy.size = record.value.count }
-        if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
-            let result = evaluate(queue, stored, context, replica)
-            let needsRewrite =
-                round.rewrites || result.isBelowFence || !result.missingChunks.isEmpty
-            assignBallot(
-                to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, context)
-            // A short command such as SETRANGE can have a large result.
-            copy.size += (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
-            for reply in round.replies { copy.size += reply.footprint }
-            if needsRewrite || round.replies.count < round.batch.count {
-                copy.result = .open(stored, result)
-            } else if result.hasChanged {
-                let write = singleWrite(of: result, in: round, of: queue, context)
-                copy.result = write.map { .write($0) } ?? .open(stored, result)
-            }
-        } else {
+        guard mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize
+        else {
             assignBallot(to: round, if: mayWrite || queue.needsPromise, context)
-            copy.result = .open(stored, nil)
+            return copy
         }
+        let result = evaluate(queue, stored, context, replica)
+        let needsRewrite = round.rewrites || result.isBelowFence || !result.missingChunks.isEmpty
+        assignBallot(
+            to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, context)
+        // A short command such as SETRANGE can have a large result.
+        copy.size += (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
+        for reply in round.replies { copy.size += reply.footprint }
+        copy.result = result
         return copy
     }
 
@@ -415,18 +486,6 @@ package struct Proposer {
         to round: CommandQueue.Round, if isNeeded: Bool, _ context: NodeContext
     ) {
         if isNeeded { round.ballot = context.clock.nextBallot(at: context.now.wall) }
-    }
-
-    /// Returns phase 2 of a round that neither drops nor adds chunks; nil for any other round.
-    private func singleWrite(
-        of result: CommandQueue.Evaluation, in round: CommandQueue.Round, of queue: CommandQueue,
-        _ context: NodeContext
-    ) -> AcceptRequest? {
-        guard let ballot = round.ballot, result.before?.contentType.isChunked != true,
-            context.split(result.after, of: queue.key, under: ballot) == nil
-        else { return nil }
-        let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
-        return queue.acceptRequest(for: Record(queue.key, result.after, ballot), admission)
     }
 
     /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
@@ -627,7 +686,7 @@ package struct Proposer {
     /// main record.
     private func write(
         _ result: CommandQueue.Evaluation, of queue: CommandQueue, under ballot: GrepvineVersion,
-        _ context: NodeContext
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let (round, key) = (queue.round, queue.key)
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
@@ -637,9 +696,7 @@ package struct Proposer {
         let chunks = (split?.chunks ?? []).map {
             (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))
         }
-        guard !chunks.isEmpty else {
-            return accept(queue.acceptRequest(for: root, admission), in: round, context)
-        }
+        guard !chunks.isEmpty else { return accept(root, admission, of: queue, context, replica) }
         let writes = RoundChunkWrites(chunks, root: root, admission)
         round.stage = .storingChunks(writes)
         // Chunks that do not fit into a peer's output buffer would be dropped.
@@ -662,7 +719,11 @@ package struct Proposer {
         writes.outstanding -= 1
         guard writes.sendNext(context) == nil, writes.outstanding == 0 else { return }
         if let failure = writes.failure { return abortRound(of: queue, failure, context, replica) }
-        accept(queue.acceptRequest(for: writes.root, writes.admission), in: queue.round, context)
+        guard queue.round.base == nil || mayAcceptInOnePhase(queue, context, replica) else {
+            let conflict = GrepvineError.notApplied(.conflict, "the round has lost its promise")
+            return abortRound(of: queue, conflict, context, replica)
+        }
+        accept(writes.root, writes.admission, of: queue, context, replica)
     }
 
     // MARK: Forwarded commands and replies

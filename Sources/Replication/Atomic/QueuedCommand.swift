@@ -34,7 +34,7 @@ package struct QueuedCommand {
     let deadline: Instant
     /// The latest timestamp of a ballot under which the command may run (rule C6).
     var maxBallot = HybridTimestamp(rawValue: .max)
-    /// Whether the command has met a write on another owner, and must run on the key's proposer.
+    /// Whether the command must run on the key's proposer, where it is or has been sent.
     var needsProposer = false
 
     package init(_ command: AtomicCommand, for requester: Requester, until deadline: Instant) {
@@ -47,14 +47,16 @@ package struct QueuedCommand {
 
     var isForwarded: Bool { if case .peer = requester { true } else { false } }
 
-    /// Whether this is a client's read, which the nearest owner evaluates.
+    /// Whether this is a client's command that the nearest owner may try. A forwarded write stays
+    /// where its sender will ask for it (rule C6).
     var mayRunOnAnyOwner: Bool {
         switch requester {
-        case .client, .peer:
-            !needsProposer && !command.isCollectionRead && !command.isCompute
-                && !command.isForSystemRecord && !command.mayWrite
-        default: false
+        case .client, .clients, .write: break
+        case .peer where !command.mayWrite: break
+        default: return false
         }
+        return !needsProposer && !command.isCollectionRead && !command.isCompute
+            && !command.isForSystemRecord
     }
 
     /// Whether running the command twice does no harm.

@@ -67,6 +67,8 @@ package enum ComponentEvent {
     case localCopyConfirmed(CommandQueue)
     /// A quorum has accepted the write of the queue's round on the fast path.
     case roundAccepted(CommandQueue)
+    /// The write of the queue's round is neither chosen nor lost, and needs a fence.
+    case roundBlocked(CommandQueue)
     /// A round that has waited for a `TimeSlice` may start.
     case roundDue(CommandQueue)
     /// A long transaction that has waited for a `TimeSlice` may take its next step.
@@ -119,6 +121,8 @@ package final class AcceptRequest {
     let reservedOn: [NodeID]
     let deltaBase: GrepvineKey
     let delta: ValueDelta?
+    /// Makes the accept conditional; see `AcceptBatchMessage.Suffix.base`.
+    var base: GrepvineVersion?
 
     init(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool,

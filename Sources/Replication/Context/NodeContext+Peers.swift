@@ -283,6 +283,13 @@ extension NodeContext {
         return flaws(ofProposer: node, partition, replica) == 0 ? node : nil
     }
 
+    /// Whether this node and any one other owner are a quorum of the partition, as a one-phase
+    /// round requires (rule C14).
+    func allowsOnePhase(in partition: Partition, _ replica: LocalReplica) -> Bool {
+        limits.allowsFastPath && (2...3).contains(routes.ownerCount(of: partition))
+            && isOwner(of: partition) && replica.partitions.countsForQuorum(partition)
+    }
+
     /// The owner that is best placed to evaluate a read: this node, or one in its zone. Nil if
     /// neither can.
     func nearestOwner(of partition: Partition, _ replica: LocalReplica) -> NodeID? {

@@ -48,39 +48,56 @@ enum PrepareBatchMessage {
 
 /// `acceptBatch`: records for a replica to store, each under the ballot that is its version.
 enum AcceptBatchMessage {
-    /// The part of an item that follows the record: the admission (1 byte), and the replies to
-    /// forwarded commands with a 4-byte length.
+    /// The part of an item that follows the record: the admission (1 byte), a flag, the base if the
+    /// flag is 1, and the replies to forwarded commands with a 4-byte length.
     struct Suffix {
         let admission: WriteAdmission
+        /// The version that the replica must store, if the accept is conditional (rule C14). An
+        /// upper bound stands for no record, with evictions up to that bound. No replica can meet
+        /// the record's own version, so with that base the accept only asks whether it was held.
+        let base: GrepvineVersion?
         let replies: UnsafeRawBufferPointer
 
-        init(_ admission: WriteAdmission, replies: UnsafeRawBufferPointer) {
-            (self.admission, self.replies) = (admission, replies)
+        init(_ admission: WriteAdmission, base: GrepvineVersion?, replies: UnsafeRawBufferPointer) {
+            (self.admission, self.base, self.replies) = (admission, base, replies)
         }
 
         init?(from reader: inout BatchItemReader) {
             guard let admission = reader.byte().flatMap(WriteAdmission.init(rawValue:)),
-                let replies = reader.string()
+                let flag = reader.byte(), flag <= 1
             else { return nil }
-            self.init(admission, replies: replies)
+            let base = flag == 1 ? reader.version() : nil
+            guard flag == 0 || base != nil, let replies = reader.string() else { return nil }
+            self.init(admission, base: base, replies: replies)
         }
 
         /// Reads the suffix that follows a record in a valid item.
         init(after record: RecordView) {
             let start = record.start + record.size
-            let count = UInt32(littleEndian: (start + 1).loadUnaligned(as: UInt32.self))
+            let baseSize = (start + 1).load(as: UInt8.self) == 1 ? 16 : 0
+            let (base, replies) = (
+                UnsafeRawBufferPointer(start: start + 2, count: baseSize), start + 2 + baseSize
+            )
+            let count = UInt32(littleEndian: replies.loadUnaligned(as: UInt32.self))
             self.init(
                 WriteAdmission(rawValue: start.load(as: UInt8.self)) ?? .ordinary,
-                replies: UnsafeRawBufferPointer(start: start + 5, count: Int(count)))
+                base: base.isEmpty ? nil : base.version(at: 0),
+                replies: UnsafeRawBufferPointer(start: replies + 4, count: Int(count)))
         }
 
-        var size: Int { 5 + replies.count }
+        var size: Int { (base == nil ? 6 : 22) + replies.count }
 
         /// Writes `size` bytes.
         func write(at start: UnsafeMutableRawPointer) {
             start.storeBytes(of: admission.rawValue, as: UInt8.self)
-            (start + 1).storeBytes(of: UInt32(replies.count).littleEndian, as: UInt32.self)
-            UnsafeMutableRawBufferPointer(start: start + 5, count: replies.count).copyMemory(
+            (start + 1).storeBytes(of: base == nil ? 0 : 1, as: UInt8.self)
+            if let base {
+                (start + 2).storeBytes(of: base.clock.rawValue.littleEndian, as: UInt64.self)
+                (start + 10).storeBytes(of: base.origin.littleEndian, as: UInt64.self)
+            }
+            let end = start + size - replies.count
+            (end - 4).storeBytes(of: UInt32(replies.count).littleEndian, as: UInt32.self)
+            UnsafeMutableRawBufferPointer(start: end, count: replies.count).copyMemory(
                 from: replies)
         }
     }

@@ -44,6 +44,8 @@ package struct PendingWrite {
     /// The Paxos ballot of the atomic command that issued the write. Promises made for this ballot
     /// do not block the write (rule C2).
     var ballot: GrepvineVersion?
+    /// The base of a conditional accept, until an owner is known to have accepted it (rule C14).
+    var base: GrepvineVersion?
     /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
     var isResendScheduled = false
     /// Number of resends that have been scheduled.
@@ -65,11 +67,28 @@ extension PendingWrite {
         reservedOn.contains(node) ? .reserved : admission
     }
 
-    /// Encodes the `write` message for a replica.
-    func messageBody(_ admission: WriteAdmission) -> [UInt8] {
-        var message = WriteMessage(expected: expected, ballot: ballot)
-        (message.admission, message.isWeak) = (admission, coordinator.isWeak)
-        return message.encoded(with: record, replies: forwardedReplies)
+    var messageKind: PeerMessageKind { base == nil ? .write : .acceptBatch }
+
+    /// Encodes the message for a replica. Only the first transmission of a conditional accept has
+    /// its base: a replica may have refused that one, and forgotten it in a restart.
+    func messageBody(_ admission: WriteAdmission, id: UInt64, isFirst: Bool) -> [UInt8] {
+        guard let base else {
+            var message = WriteMessage(expected: expected, ballot: ballot)
+            (message.admission, message.isWeak) = (admission, coordinator.isWeak)
+            return message.encoded(with: record, replies: forwardedReplies)
+        }
+        return forwardedReplies.withUnsafeBytes { replies in
+            let suffix = AcceptBatchMessage.Suffix(
+                admission, base: isFirst ? base : coordinator.version, replies: replies)
+            var item = ByteWriter(capacity: 8 + record.count + suffix.size)
+            item.write(id)
+            item.write(raw: record)
+            withUnsafeTemporaryAllocation(byteCount: suffix.size, alignment: 1) { bytes in
+                suffix.write(at: bytes.baseAddress!)
+                item.write(raw: UnsafeRawBufferPointer(bytes))
+            }
+            return item.bytes
+        }
     }
 
     /// Whether the write is a read repair, which copies an existing record to a stale replica.

@@ -145,11 +145,14 @@ package struct WritePath: ~Copyable {
         var replies: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != context.id {
             let admission = write.admission(on: owner)
-            if body.admission != admission { body = (write.messageBody(admission), admission) }
+            if body.admission != admission {
+                body = (write.messageBody(admission, id: id, isFirst: isFirst), admission)
+            }
             // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
             let isSent =
                 !(isFirst && !context.isReachable(owner))
-                && context.send(.write, id, body.bytes, to: owner, deadline: write.deadline)
+                && context.send(
+                    write.messageKind, id, body.bytes, to: owner, deadline: write.deadline)
             // A failed retransmission proves nothing, because an earlier copy may have arrived.
             if !isSent, isFirst { replies.append((owner, .unreachable)) }
             if isSent, !isFirst {
@@ -185,6 +188,7 @@ package struct WritePath: ~Copyable {
         }
         let step = generalPath.update(id) { write in
             guard context.now.instant < write.deadline else { return write.coordinator.fail() }
+            if reply.isAck { write.base = nil }
             // A read repair for an atomic command fails instead of waiting when a Paxos promise
             // blocks it. The promise belongs to a later command, which may itself be waiting for
             // this one.
@@ -218,6 +222,7 @@ package struct WritePath: ~Copyable {
             write.resends % 20 == (write.coordinator.isWeak ? 19 : 3)
         else { return }
         context.metrics.fences += 1
+        if case .atomic(let queue) = write.purpose { return context.emit(.roundBlocked(queue)) }
         context.execute(.fence(below: write.coordinator.version), on: write.key)
     }
 
@@ -565,7 +570,7 @@ extension WritePath {
             PendingWrite(
                 coordinator: coordinator, record: record.encoded(), partition: partition,
                 purpose: request.purpose, deadline: context.operationDeadline,
-                startedAt: context.now.instant, ballot: record.version,
+                startedAt: context.now.instant, ballot: record.version, base: request.base,
                 forwardedReplies: request.replies, admission: request.admission,
                 reservedOn: request.reservedOn),
             context, replica)
@@ -587,7 +592,8 @@ extension WritePath {
             return request.replies.withUnsafeBytes { replies in
                 begin(
                     source, hash, .none, until: end, usesFastReply: false,
-                    accept: AcceptBatchMessage.Suffix(request.admission, replies: replies),
+                    accept: AcceptBatchMessage.Suffix(
+                        request.admission, base: request.base, replies: replies),
                     delta: delta.map { ($0, request.deltaBase) },
                     defersLocalWrite: request.isSingleRecord, context)
             }
@@ -978,6 +984,7 @@ extension WritePath {
             let accept = AcceptBatchMessage.Suffix(after: record)
             (pending.ballot, pending.admission) = (write.version, accept.admission)
             pending.forwardedReplies = Array(accept.replies)
+            if holders.isEmpty { pending.base = accept.base }
         }
         let id = fastPath.id(at: index)
         generalPath.insert(pending, id)

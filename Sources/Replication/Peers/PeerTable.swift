@@ -54,7 +54,7 @@ package final class PeerTable {
 
     func recordBootEpoch(_ bootEpoch: UInt64, of id: NodeID) {
         guard let index = position(of: id), all[index].bootEpoch < bootEpoch else { return }
-        all[index].bootEpoch = bootEpoch
+        (all[index].bootEpoch, all[index].refusedUpTo) = (bootEpoch, .zero)
         bootsSeen += 1
     }
 
@@ -108,6 +108,9 @@ package struct PeerState {
     package var roundTrips = LatencyHistogram()
     /// When the peer missed the oldest write that it still lacks, as far as this node knows.
     var behindSince: Instant?
+    /// The highest ballot of a conditional accept from the peer's current boot that this node has
+    /// refused. It refuses all others up to that ballot, so that a refusal is final (rule C14).
+    var refusedUpTo = GrepvineVersion.zero
 
     /// Whether the peer is connected and not dead or departed. Requests to an unreachable peer fail
     /// immediately (rule W5).

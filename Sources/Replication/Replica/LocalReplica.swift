@@ -652,6 +652,13 @@ extension LocalReplica {
     func merge(_ write: PendingWrite, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
+        // No peer is known to have accepted the record, so it may have been derived from a stale one.
+        guard write.base == nil else {
+            return write.record.withUnsafeBytes { bytes in
+                let view = RecordView(start: bytes.baseAddress!)
+                return refusal(of: view, store.hash(of: view), context)
+            }
+        }
         let reply = merge(
             write.record, expected: write.expected, ballot: write.ballot,
             admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, context)
@@ -886,16 +893,30 @@ extension LocalReplica {
         holding stored: GrepvineVersion,
         _ context: NodeContext
     ) -> Bool {
-        let ballot = promise.ballot
-        // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
-        let firstBallot = promise.transaction?.ballot ?? ballot
-        guard context.clock.observe(ballot.clock, at: context.now.wall),
-            !flushSuspensions.isActive(at: context.now.instant), ballot.clock > stored.clock,
-            firstBallot.clock > horizons.horizon(of: hash.partition)
-        else { return false }
+        guard admits(promise, above: stored, in: hash.partition, context) else { return false }
         guard partitions.countsForQuorum(hash.partition) else { return true }
         guard !context.configuration.plantedBugs.contains(.forgottenPromises) else { return true }
         return recordPromise(promise, on: key, hash, context)
+    }
+
+    private func admits(
+        _ prepare: PaxosPrepareMessage, above stored: GrepvineVersion, in partition: Partition,
+        _ context: NodeContext
+    ) -> Bool {
+        // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
+        let firstBallot = prepare.transaction?.ballot ?? prepare.ballot
+        return context.clock.observe(prepare.ballot.clock, at: context.now.wall)
+            && !flushSuspensions.isActive(at: context.now.instant)
+            && prepare.ballot.clock > stored.clock
+            && firstBallot.clock > horizons.horizon(of: partition)
+    }
+
+    /// Whether a proposer holds the key's promise, or has announced that it will prepare again.
+    func isContended(_ hash: KeyHash, _ context: NodeContext) -> Bool {
+        !promises.isIdle
+            && (promises.ballot(of: hash) != nil
+                || promises.holdsBackWrites(
+                    to: hash, after: context.now.instant - context.timeouts.retry))
     }
 
     /// Returns the reply to a write whose version this replica holds or has held.
@@ -983,9 +1004,12 @@ extension LocalReplica {
 
     /// Handles Paxos phase 2 for a record whose version is its ballot.
     ///
-    /// - Parameter replies: The replies to forwarded commands. The proposer does not cache its own.
+    /// - Parameters:
+    ///   - base: Makes the accept conditional; see `AcceptBatchMessage.Suffix.base`.
+    ///   - replies: The replies to forwarded commands. The proposer does not cache its own.
     func accept(
         _ record: RecordView, _ hash: KeyHash, _ admission: WriteAdmission,
+        base: GrepvineVersion? = nil,
         replies: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
         _ context: NodeContext
     ) -> WriteCoordinator.Reply {
@@ -993,8 +1017,58 @@ extension LocalReplica {
             return .refused(.clockSkew)
         }
         replyCache.store(replies, of: record.version, now: context.now.instant)
+        if let base, !prepare(for: record, hash, ifStoring: base, context) {
+            return refusal(of: record, hash, context)
+        }
         return merge(
             record, hash, expected: nil, ballot: record.version, admission: admission, context)
+    }
+
+    /// Performs phase 1 for a conditional accept, if it would return `base` and preempt no
+    /// proposer. The record is stored next, so no promise is recorded (rule C14).
+    private func prepare(
+        for record: RecordView, _ hash: KeyHash, ifStoring base: GrepvineVersion,
+        _ context: NodeContext
+    ) -> Bool {
+        guard context.isOwner(of: hash.partition), !isContended(hash, context) else { return false }
+        let stored = store.access(record.key, hash)
+        let reply = readReply(record.key, stored, hash.partition, context)
+        let hasBase =
+            reply.version == base
+            || base.isUpperBound && !reply.isStoredRecord && reply.version < base
+        guard hasBase, !reply.isRecovering,
+            admits(
+                PaxosPrepareMessage(record.version, for: nil), above: reply.version,
+                in: hash.partition, context)
+        else { return false }
+        promises.recordSkip(of: (stored?.version ?? .zero)..<record.version, hash)
+        return true
+    }
+
+    /// Returns the reply to a conditional accept that this replica does not store.
+    private func refusal(of record: RecordView, _ hash: KeyHash, _ context: NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        let (version, partition) = (record.version, hash.partition)
+        guard context.isOwner(of: partition) else { return .notOwner(epoch: context.epoch) }
+        let stored = store.find(record.key, hash)
+        if let newer = stored?.version, newer >= version {
+            return newer == version
+                ? acknowledgement(of: version, hash) : supersededReply(record, by: newer, context)
+        }
+        var limit = horizons.horizon(of: partition)
+        if stored?.isTombstone != false,
+            let evicted = store.evictionLimit(of: record.key, partition)
+        {
+            limit = max(limit, evicted)
+        }
+        guard record.clock > limit else { return belowLimitReply(record, upTo: limit, context) }
+        // Versions only rise, so only a replica that has lost data can have held this one.
+        switch wasStored(version, in: partition, context) {
+        case true?: return .acceptedWhileRecovering
+        case nil where !partitions.countsForQuorum(partition): return .promised
+        default: return .baseMismatch
+        }
     }
 }
 

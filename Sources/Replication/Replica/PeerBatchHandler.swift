@@ -131,7 +131,7 @@ package struct PeerBatchHandler {
         _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
         _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        guard let outbox = outbox(of: peer, context) else { return true }
+        guard let position = context.peers.position(of: peer) else { return true }
         var batch = spareBatch.take()
         defer { spareBatch = batch }
         var reader = BatchItemReader(body)
@@ -147,7 +147,7 @@ package struct PeerBatchHandler {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let suffix = AcceptBatchMessage.Suffix(after: record)
-            serveAccept(id, record, hash, suffix, from: (peer, epoch, outbox), context, replica)
+            serveAccept(id, record, hash, suffix, from: (position, epoch), context, replica)
         }
         return true
     }
@@ -157,8 +157,7 @@ package struct PeerBatchHandler {
         _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
         _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        guard let outbox = outbox(of: peer, context) else { return true }
-        let sender = (peer, epoch, outbox)
+        guard let position = context.peers.position(of: peer) else { return true }
         var (reader, rebuilt) = (BatchItemReader(body), ByteWriter(capacity: 16 << 10))
         while reader.remaining > 0 {
             guard let id = reader.word(), let item = DeltaBatchMessage.Item(from: &reader) else {
@@ -177,7 +176,8 @@ package struct PeerBatchHandler {
                     record.size == bytes.count
                 else { return false }
                 serveAccept(
-                    id, record, replica.store.hash(of: record), item.suffix, from: sender, context,
+                    id, record, replica.store.hash(of: record), item.suffix,
+                    from: (position, epoch), context,
                     replica)
                 return true
             }
@@ -190,19 +190,27 @@ package struct PeerBatchHandler {
     @inline(__always)
     private func serveAccept(
         _ id: UInt64, _ record: RecordView, _ hash: KeyHash, _ suffix: AcceptBatchMessage.Suffix,
-        from sender: (id: NodeID, epoch: UInt64, outbox: Outbox), _ context: NodeContext,
+        from sender: (position: Int, epoch: UInt64), _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        let (peers, ballot) = (context.peers, record.version)
+        let wasRefused =
+            ballot <= peers.all[sender.position].refusedUpTo
+            && !context.configuration.plantedBugs.contains(.forgottenRefusals)
         let reply =
             context.admits(epoch: sender.epoch, for: hash.partition)
-            ? replica.accept(record, hash, suffix.admission, replies: suffix.replies, context)
+            ? replica.accept(
+                record, hash, suffix.admission, base: suffix.base.map { wasRefused ? ballot : $0 },
+                replies: suffix.replies, context)
             : .notOwner(epoch: context.epoch)
         if case .accepted = reply {
             context.assertCurrent(epoch: sender.epoch, for: hash.partition)
-            sender.outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
-        } else {
-            _ = context.send(WriteReplyMessage(reply), id, to: sender.id)
+            peers.all[sender.position].outbox.add(
+                context.header(of: .writeBatchReply), .writeBatchReply, id)
+            return
         }
+        if suffix.base != nil, !wasRefused { peers.all[sender.position].refusedUpTo = ballot }
+        _ = context.send(WriteReplyMessage(reply), id, to: peers.all[sender.position].id)
     }
 
     /// Returns nil for a node that is no longer a peer, whose frames are ignored.

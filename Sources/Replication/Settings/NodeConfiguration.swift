@@ -158,6 +158,8 @@ public struct NodeConfiguration: Sendable {
         case singleReplicaGreps
         /// An owner accepts writes older than the ballot that it has promised (violates C2).
         case forgottenPromises
+        /// An owner stores a copy of a conditional accept that it has refused (violates C14).
+        case forgottenRefusals
         /// An atomic command whose proposer failed is run again, even if it was already applied
         /// (violates C6).
         case repeatedCommands

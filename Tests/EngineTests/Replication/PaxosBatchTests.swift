@@ -44,12 +44,20 @@ struct PaxosBatchTests {
     func sharesFrames(_ words: [String], _ expected: String) {
         let (reply, frames) = callForEachKey(words)
         #expect(reply == repeated(expected))
-        #expect(frames[.forwardBatch] == 1 && frames[.forwardBatchReply] == 1)
-        #expect(frames[.prepareBatch] == 1 && frames[.versionBatchReply] == 1)
+        #expect(frames[.forwardBatch] == nil && frames[.prepareBatch] == nil)
         #expect(frames[.acceptBatch] == 2 && frames[.writeBatchReply] == 2)
         #expect(Self.singleFrames.allSatisfy { frames[$0] == nil }, "\(frames)")
         #expect((0..<3).allSatisfy { cluster.value(of: "k7", at: $0) != nil })
         #expect(isIdle)
+    }
+
+    @Test("the commands of a node that is not an owner share one frame per step")
+    func forwarded() {
+        let cluster = ThreeNodeCluster(owners: 2)
+        let (reply, frames) = cluster.call(Self.keys.map { ["INCR", $0] })
+        #expect(reply == repeated(":1\r\n"))
+        #expect(frames[.forwardBatch] == 1 && frames[.forwardBatchReply] == 1)
+        #expect(frames[.prepareBatch] == nil && frames[.acceptBatch] == 1)
     }
 
     @Test("commands that write and commands that change nothing do not split each other's frames")
@@ -57,7 +65,7 @@ struct PaxosBatchTests {
         _ = cluster.call(stride(from: 0, to: 30, by: 2).map { ["SET", "k\($0)", "v"] })
         let (reply, frames) = callForEachKey(["EXPIRE", "100"])
         #expect(reply == String(repeating: ":1\r\n:0\r\n", count: 15))
-        #expect(frames[.prepareBatch] == 1 && frames[.versionBatch] == 1)
+        #expect(frames[.prepareBatch] == nil && frames[.versionBatch] == 1)
         #expect(frames[.acceptBatch] == 2 && frames[.promiseRelease] == nil)
         #expect(isIdle)
     }
@@ -68,7 +76,8 @@ struct PaxosBatchTests {
         _ = cluster.call([["SET", "k1", "v"], ["SET", "k2", "v"], ["GET", "k2"]])
         let (reply, frames) = cluster.call((0..<4).map { ["DEL", "k\($0)"] })
         #expect(reply == ":0\r\n:1\r\n:1\r\n:0\r\n")
-        #expect(frames[.forwardBatch] == 1 && frames[.acceptBatch] == owners - 1)
+        #expect(
+            frames[.forwardBatch, default: 0] == 3 - owners && frames[.acceptBatch] == owners - 1)
         #expect(Self.singleFrames.allSatisfy { frames[$0] == nil }, "\(frames)")
         #expect(cluster.call([["GET", "k1"]]).reply == "$-1\r\n")
     }
@@ -77,7 +86,7 @@ struct PaxosBatchTests {
     func oneKey() {
         let (reply, frames) = cluster.call(Array(repeating: ["INCR", "k"], count: 16))
         #expect(reply == (1...16).map { ":\($0)\r\n" }.joined())
-        #expect(frames[.forwardBatch] == 1 && frames[.acceptBatch] == 2)
+        #expect(frames[.acceptBatch] == 2)
     }
 
     @Test("a result from a stale local copy is discarded", arguments: [1, 2])
@@ -86,7 +95,9 @@ struct PaxosBatchTests {
         cluster.isolated = [stale]
         #expect(cluster.call([["SET", "k", "10"]]).reply == "+OK\r\n")
         cluster.isolated = []
+        cluster.recordConflict(on: "k")
         #expect(cluster.call([["INCR", "k"]]).reply == ":11\r\n")
+        cluster.run(for: .milliseconds(20))
         #expect((0..<3).allSatisfy { cluster.value(of: "k", at: $0) == "11" })
     }
 
@@ -102,6 +113,7 @@ struct PaxosBatchTests {
     @Test("the reply to a batched command is recovered from the replicas")
     func recoversOutcome() {
         _ = cluster.call([["SET", "k", "41"]])
+        cluster.recordConflict(on: "k")
         cluster.delayed = (from: 1, to: 0)
         #expect(cluster.call([["INCR", "k"]]).reply == "")
         #expect(cluster.value(of: "k", at: 2) == "42")
@@ -117,6 +129,7 @@ struct PaxosBatchTests {
     @Test("a command that was forwarded to a silent proposer is applied once within a second")
     func silentProposer() {
         _ = cluster.call([["SET", "k", "41"]])
+        cluster.recordConflict(on: "k")
         cluster.isolated = [1]
         var reply = cluster.call([["INCR", "k"]]).reply
         for _ in 0..<9 {
@@ -129,6 +142,7 @@ struct PaxosBatchTests {
 
     @Test("a command that reaches its proposer late is forwarded again and applied once (C6)")
     func lateCommand() {
+        cluster.recordConflict(on: "k")
         cluster.delayed = (from: 0, to: 1)
         #expect(cluster.call([["INCR", "k"]]).reply == "")
         cluster.advance(.milliseconds(260))

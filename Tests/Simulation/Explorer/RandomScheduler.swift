@@ -22,7 +22,7 @@ struct RandomScheduler {
     /// The faults of this run, each with the number of steps in which it occurs about once.
     private var faults: [(fault: Fault, rarity: Int)] = []
 
-    private enum Fault { case drop, wait, timeout, reconnect, crash, move }
+    private enum Fault { case drop, duplicate, wait, timeout, reconnect, crash, move }
 
     private static let families: [[KeyOperation.Kind]] = [
         [.set], [.delete, .delete, .delete, .expire, .persist, .keep],
@@ -54,7 +54,7 @@ struct RandomScheduler {
         let crashRuns = settings.options.contains(.disks) ? 1 : 100
         let odds: [(Fault, runs: Int, steps: Int)] = [
             (.drop, 4, 15), (.wait, 2, 12), (.timeout, 5, 30),
-            (.reconnect, 8, 30),
+            (.duplicate, 4, 6), (.reconnect, 8, 30),
             (.crash, crashRuns, 40), (.move, 16, 8),
         ]
         for (fault, runs, steps) in odds where random.oneIn(runs) { faults.append((fault, steps)) }
@@ -82,6 +82,7 @@ struct RandomScheduler {
             let (link, kind, _) = random.pick(frames)
             switch fault {
             case .drop: return .drop(link, kind)
+            case .duplicate: return .duplicate(link, kind)
             case .wait: return .wait(random.pick([1, 3, 10]))
             case .timeout: return .wait(SmallCluster.retry * random.pick([1, 1, 3]))
             case .reconnect: return .reconnect(link)

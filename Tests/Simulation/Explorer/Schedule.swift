@@ -24,7 +24,7 @@ package struct Schedule: Hashable, Sendable {
         case disks
         /// The clock of each node is 20 ms ahead of that of the node before it.
         case skew
-        /// Requests take the general path.
+        /// Requests take the general path, and all rounds prepare.
         case unbatched
         /// Anti-entropy and tombstone GC run several times a second.
         case repair
@@ -41,6 +41,8 @@ package struct Schedule: Hashable, Sendable {
         /// Delivers or drops the oldest frame of a kind on a link.
         case deliver(Link, PeerMessageKind)
         case drop(Link, PeerMessageKind)
+        /// Delivers a copy of that frame, and leaves the frame on its link.
+        case duplicate(Link, PeerMessageKind)
         /// Delivers frames until none is left.
         case settle
         /// Advances the time by this many milliseconds, and fires the timers that become due.
@@ -101,6 +103,7 @@ extension Schedule: CustomStringConvertible {
         case ("start", _): try steps.append(.start(valid(operation)))
         case ("deliver", 4): try steps.append(.deliver(valid(link), valid(kind)))
         case ("drop", 4): try steps.append(.drop(valid(link), valid(kind)))
+        case ("duplicate", 4): try steps.append(.duplicate(valid(link), valid(kind)))
         case ("settle", 1): steps.append(.settle)
         case ("wait", 2) where (1...60_000).contains(number): steps.append(.wait(number))
         case ("reconnect", 3): try steps.append(.reconnect(valid(link)))
@@ -118,6 +121,7 @@ extension Schedule.Step: CustomStringConvertible {
         case .start(let operation): "start \(operation)"
         case .deliver(let link, let kind): "deliver \(link) \(kind)"
         case .drop(let link, let kind): "drop \(link) \(kind)"
+        case .duplicate(let link, let kind): "duplicate \(link) \(kind)"
         case .settle: "settle"
         case .wait(let milliseconds): "wait \(milliseconds)"
         case .reconnect(let link): "reconnect \(link)"

@@ -68,6 +68,7 @@ final class ScheduleRun {
             start(operation)
         case .deliver(let link, let kind): return cluster.take(kind, on: link, delivers: true)
         case .drop(let link, let kind): return cluster.take(kind, on: link, delivers: false)
+        case .duplicate(let link, let kind): return cluster.duplicate(kind, on: link)
         case .settle: run(for: 100) { cluster.pending.isEmpty }
         case .wait(let milliseconds): cluster.advance(to: cluster.now + milliseconds)
         case .reconnect(let link): cluster.reconnect(link)
@@ -295,12 +296,21 @@ final class ScheduleRun {
         complete(operations, beside: load, roundTrips: 2 * Self.maxRoundTrips)
     }
 
-    /// Checks that SET and GET take one round trip, and that no version changes without a write.
+    /// Checks that SET and GET take one round trip, as do an owner's rounds, and that no version
+    /// changes without a write.
     private func checkIdleCluster() {
-        run(for: 3 * SmallCluster.retry) { false }
+        run(for: SmallCluster.operationTimeout) { false }
         awaitQuiet()
         for kind in [KeyOperation.Kind.set, .get] {
             complete([0, 1].map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
+        }
+        if !schedule.options.contains(.unbatched), let node = cluster.processes[2]?.node {
+            let owned = [0, 1].filter {
+                node.context.isOwner(of: Partition(of: KeyOperation.keys[$0]))
+            }
+            for kind in [KeyOperation.Kind.expire, .delete, .append] {
+                complete(owned.map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
+            }
         }
         func newest() -> [GrepvineVersion?] {
             KeyOperation.keys.map { cluster.versions(of: $0).compactMap { $0 }.max() }

@@ -311,6 +311,15 @@ final class SmallCluster {
         return true
     }
 
+    /// Delivers a copy of the oldest frame of a kind. Returns false if there is none.
+    func duplicate(_ kind: PeerMessageKind, on link: Link) -> Bool {
+        guard let frame = self[link].first(where: { $0.kind == kind }) else { return false }
+        cause = frame.cause
+        deliver(frame, on: link)
+        deliverBackground()
+        return true
+    }
+
     private func deliver(_ frame: Frame, on link: Link) {
         let sender = Self.members[link.source].id
         frame.body.withUnsafeBytes { body in

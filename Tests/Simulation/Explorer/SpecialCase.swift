@@ -8,7 +8,7 @@ package enum SpecialCase: CaseIterable, Sendable {
     case writeSuperseded, writeMayHaveBeenHeld, writeBelowHorizon, writeBlocked, writeNotCounted
     case writeInOtherEpoch, writeLost, readRepaired, readHedged, readWhileRecovering, readLocked
     case prepareRejected, roundRetried, promiseAbandoned, copiedByAntiEntropy, tombstonesPurged
-    case writeAboveIntent, writeFenced, commandLate
+    case writeAboveIntent, writeFenced, commandLate, acceptRefused, onePhaseRoundLost
     case outcomeApplied, outcomeNotApplied, outcomeUnknown
     case transactionRecovered, transactionsGrouped, clientWoken
 
@@ -31,6 +31,7 @@ package enum SpecialCase: CaseIterable, Sendable {
             case .promised: self = .writeBlocked
             case .acceptedWhileRecovering: self = .writeNotCounted
             case .acceptedWhileLocked: self = .writeAboveIntent
+            case .baseMismatch: self = .acceptRefused
             case .notOwner: self = .writeInOtherEpoch
             default: return nil
             }
@@ -49,6 +50,7 @@ package enum SpecialCase: CaseIterable, Sendable {
             (.writeLost, metrics.timestampRetries), (.readRepaired, metrics.readRepairs),
             (.readHedged, metrics.readHedges), (.roundRetried, metrics.atomicCommandRetries),
             (.writeFenced, metrics.fences), (.commandLate, metrics.lateCommands),
+            (.onePhaseRoundLost, metrics.onePhaseConflicts),
             (.promiseAbandoned, metrics.abandonedPromises),
             (.transactionRecovered, metrics.transactionsRecovered),
             (.transactionsGrouped, metrics.transactionsGrouped),

@@ -26,7 +26,9 @@ enum DataCommands {
         case .delete:
             submitting {
                 let deletes = PendingCommand(.delete, .existingCount, requestCount: $1.count - 1)
-                return writeKeys($0, deletes, $1, $2)
+                // Any key of a cache may vanish, so no client can rely on their going together.
+                let isCache = $2.context.limits.eviction == .s3fifo && !$2.context.isSoleOwner
+                return isCache ? deletes : writeKeys($0, deletes, $1, $2)
             }
         case .script, .select, nil: defaultHandler(of: command)
         }

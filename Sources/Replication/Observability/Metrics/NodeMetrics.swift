@@ -61,6 +61,8 @@ package struct NodeMetrics: Sendable {
     package var atomicCommands: UInt64 = 0
     /// Paxos rounds that were preempted by a higher ballot and had to be retried.
     package var atomicCommandRetries: UInt64 = 0
+    /// One-phase rounds that no other owner accepted, and whose commands ran again.
+    package var onePhaseConflicts: UInt64 = 0
     /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
     package var outcomesRecovered: UInt64 = 0
     /// Forwarded commands that were sent again, because their proposer had no ballot left for them.

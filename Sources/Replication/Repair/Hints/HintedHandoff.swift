@@ -200,7 +200,7 @@ extension HintedHandoff {
                 .supersededMayHaveHeld,
                 .belowHorizon, .notOwner:
                 target.markDelivered(requestID)
-            case .overloaded, .promised, .refused, .unreachable, .lost:
+            case .overloaded, .promised, .baseMismatch, .refused, .unreachable, .lost:
                 target.requeue(requestID)
                 target.backOff(now: context.now.instant)
             }

@@ -93,6 +93,7 @@ package struct WriteReplyMessage {
             case .overloaded: (4, 0, 0)
             case .promised: (8, 0, 0)
             case .acceptedWhileLocked: (9, 0, 0)
+            case .baseMismatch: (10, 0, 0)
             case .refused(.tooLarge): (5, 1, 0)
             case .refused(.clockSkew): (5, 2, 0)
             case .refused, .unreachable, .lost: (5, 0, 0)
@@ -120,6 +121,7 @@ package struct WriteReplyMessage {
         case 7: reply = .supersededMayHaveHeld(body.version(at: 8))
         case 8: reply = .promised
         case 9: reply = .acceptedWhileLocked
+        case 10: reply = .baseMismatch
         default: return nil
         }
     }
