@@ -463,7 +463,9 @@ extension GrepvineServer {
 
     /// Whether a session can make progress without waiting for I/O.
     var hasWork: Bool {
-        !runnableSessions.isEmpty || hasBacklog || node.context.budget.canGrant
+        // Calling `canGrant` copies the budget, which `hasWaiters` avoids.
+        !runnableSessions.isEmpty || hasBacklog
+            || node.context.budget.hasWaiters && node.context.budget.canGrant
     }
 
     func enqueue(_ session: ServerSession, in queue: inout [ServerSession]) {

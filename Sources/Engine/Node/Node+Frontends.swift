@@ -18,7 +18,8 @@ extension Node {
         projection: AtomicCommand? = nil
     ) -> Bool {
         canAcceptRequests
-            && reads.begin(getting: key, hash, level: level, id, projection: projection, context)
+            && reads.begin(
+                getting: key, hash, level: level, id, projection: projection, context, replica)
     }
 
     /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the

@@ -371,8 +371,13 @@ extension RedisConnection {
         guard let write = parseFastSet(parsed) else {
             return route == .any && submitWrite(parsed, node: node)
         }
-        if queue.isEmpty, set(write, parsed, node: node, output: &output) { return true }
+        if queue.isEmpty {
+            return set(write, parsed, node: node, output: &output)
+                || begin(write, parsed, node: node)
+        }
         return begin(write, parsed, node: node)
+            || node.isKeyIdle(parser[parsed.command, 1], for: id)
+                && set(write, parsed, node: node, output: &output)
     }
 
     @inline(__always)
@@ -419,7 +424,7 @@ extension RedisConnection {
         return true
     }
 
-    /// Starts a GET that needs other replicas. Returns false if it must take the general route.
+    /// Starts a GET whose reply has to wait. Returns false if it must take the general route.
     private func begin(get parsed: ParsedCommand, node: Node) -> Bool {
         guard let size = beginRead(parser[parsed.command, 1], parsed.hash, node: node) else {
             return false
@@ -439,7 +444,12 @@ extension RedisConnection {
         {
         case .needsCoordinator: return false
         case .overloaded: reply(error: ErrorReply.outOfMemory(node), &output)
-        case .written: output.appendOK()
+        case .written where queue.isEmpty: output.appendOK()
+        case .written:
+            let number = queue.nextNumber
+            enqueue(parsed.command, write.number, .ok, size: 0)
+            _ = queue.receive(.response(Self.written), number)
+            return true
         }
         recordCall(write.number)
         recordImmediateReply(write.number)

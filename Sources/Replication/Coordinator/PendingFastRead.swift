@@ -18,9 +18,8 @@ struct PendingFastRead {
     let usesFastReply: Bool
     /// The version on which all replies so far agree.
     private(set) var version: GrepvineVersion?
-    /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
-    /// matching versions.
-    var value: SlotArray<StoredEntry>.Index?
+    /// The index in `ReadPath.bufferedRecords`, while the read waits for enough matching versions.
+    var record: SlotArray<[UInt8]>.Index?
     /// The index in `ReadPath.quorumReads`, if the read is not a client's GET.
     var quorumRead: SlotArray<QuorumReadRequest>.Index?
     /// The index in `ReadPath.projections`, if the general path could have a replica evaluate it.

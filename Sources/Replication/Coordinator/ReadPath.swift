@@ -11,8 +11,8 @@ package struct ReadPath: ~Copyable {
     var fastPath: FastPathRequestQueue<PendingFastRead>
     /// A buffer that is reused for each batch of replies.
     private var spareBatch = ReplicaPrefetchBatch()
-    /// Values returned by other replicas, held until enough replicas confirm their version.
-    private var bufferedValues = SlotArray<StoredEntry>()
+    /// Encoded records from other replicas, held until enough replicas confirm their version.
+    private var bufferedRecords = SlotArray<[UInt8]>()
     /// The fast-path reads of Paxos rounds and transactions.
     private var quorumReads = SlotArray<QuorumReadRequest>()
     /// The commands for which fast-path reads fetch a value from another node.
@@ -741,9 +741,6 @@ struct ReadHedging {
     var budget = HedgeBudget()
 
     init(startingAt now: Instant) { timers = TimerWheel(startingAt: now, tick: .milliseconds(1)) }
-
-    /// The earliest time at which a hedge may be due.
-    var nextDeadline: Instant { min(nextFastPathHedge, timers.nextDeadline ?? .distantFuture) }
 }
 
 /// The read behind WATCH (rule C9, docs/design/deletion.md).
@@ -784,7 +781,7 @@ extension ReadPath {
     package mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
         _ id: RequestID,
-        projection: AtomicCommand? = nil, _ context: NodeContext
+        projection: AtomicCommand? = nil, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         // While remote values are small, batching saves more than a projection.
         guard GrepvineKey.isReadable(key),
@@ -796,14 +793,34 @@ extension ReadPath {
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
         let level = level ?? context.configuration.readConsistency
         let end = context.operationDeadline
-        guard context.replies.order.isIdle(id.keyOrderTicket),
-            begin(key, hash, level, id, until: end, usesFastReply: true, context)
-        else { return false }
+        guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
+        guard begin(key, hash, level, id, until: end, usesFastReply: true, context) else {
+            return Self.replyLocally(key, hash, level, to: id, context, replica)
+        }
         if let projection {
             fastPath[fastPath.indices.upperBound - 1].projection = projections.insert(projection)
         }
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
+        return true
+    }
+
+    /// Replies to a Redis read for which the local replica is enough. Returns false if it is not.
+    private static func replyLocally(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
+        to id: RequestID, _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        guard context.limits.allowsFastPath else { return false }
+        var found: RecordView?
+        switch replica.readLocally(key, hash.partition, hash, level: level, context) {
+        case .needsCoordinator: return false
+        case .absent: break
+        case .value(let record): found = record
+        }
+        // The reply releases the key, unless the read goes on to fetch chunks.
+        context.replies.order.markBusy(id.keyOrderTicket)
+        let isStale = !context.isUnreplicated(hash.partition)
+        reply(with: found, mayBeStale: isStale, to: id, usesFastReply: true, context)
         return true
     }
 
@@ -854,6 +871,7 @@ extension ReadPath {
             read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
             tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
         }
+        if fastPath.oldest == nil { hedging.nextFastPathHedge = .distantFuture }
         if tailLatency < context.retryNanoseconds {
             read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
             hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
@@ -889,22 +907,20 @@ extension ReadPath {
     /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
     /// table.
     ///
-    /// If this node owns the key, then among equally fast replicas it prefers the next one by node
-    /// ID, whatever the key. The reads of one event loop iteration then share a frame and complete
-    /// in order, and the load stays even.
+    /// Among equally fast replicas it prefers the next one by node ID, whatever the key. The reads
+    /// of one event loop iteration then share frames, and the load stays even.
     private func nextOwner(
         for read: PendingFastRead, _ context: NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
-        var lowest = (rank: Int.max, order: Int.max)
+        var lowestRank = Int.max
         for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
             let (ownerIndex, peer) = (owner.preference, owner.peer)
             guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
-            let order = read.isLocalOwner ? rotation : ownerIndex
-            if (rank, order) < lowest { (best, lowest) = ((ownerIndex, peer), (rank, order)) }
+            if rank < lowestRank { (best, lowestRank) = ((ownerIndex, peer), rank) }
         }
         return best
     }
@@ -995,10 +1011,8 @@ extension ReadPath {
             if fastPath[index].isComplete {
                 finish(index, with: record, context, replica)
             } else {
-                discardBufferedValue(of: index)
-                let isStale = fastPath[index].level == .one
-                fastPath[index].value = bufferedValues.insert(
-                    StoredEntry(record, mayBeStale: isStale))
+                _ = takeBufferedRecord(of: index)
+                fastPath[index].record = bufferedRecords.insert(Array(record.encoded))
             }
         }
         return offset == body.count
@@ -1029,15 +1043,20 @@ extension ReadPath {
     /// Replies to the client with the value on which the replicas agree. Falls back to the general
     /// path if the local replica disagrees.
     ///
-    /// - Parameter found: The record that another replica has just sent, if any.
+    /// - Parameter found: The record that another replica has sent; by default the buffered one.
     private mutating func finish(
         _ index: Int, with found: RecordView? = nil, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        if let buffered = takeBufferedRecord(of: index), found == nil {
+            // The record was validated when it arrived.
+            return buffered.withUnsafeBytes {
+                let record = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
+                finish(index, with: record, context, replica)
+            }
+        }
         let read = fastPath[index]
         read.assertQuorum(of: context.routes.ownerCount(of: read.hash.partition))
-        let buffered = read.value.flatMap { self.bufferedValues.take($0) }
-        fastPath[index].value = nil
         guard read.quorumRead == nil else {
             return finishQuorumRead(index, context, replica)
         }
@@ -1055,32 +1074,39 @@ extension ReadPath {
         costlyInvariant(
             found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
             "a read returns a value whose version the other owners have not confirmed")
-        if context.evicts, found != nil || buffered != nil, read.request.origin == .client {
+        if context.evicts, found != nil, read.request.origin == .client {
             replica.countRead(of: key(of: index), read.hash, context)
         }
         if let projection = read.projection { _ = projections.take(projection) }
         fastPath.finish(at: index)
-        if found == nil, buffered == nil {
+        if found == nil {
             replica.countMiss(read.hash, context)
         } else {
             context.metrics.reads.hits += 1
         }
-        if read.usesFastReply, buffered == nil, let found, !found.contentType.isChunked,
-            found.valueLength <= Self.maxFastPathValueSize
+        Self.reply(
+            with: found, mayBeStale: !read.isLocalOwner && read.level == .one, to: read.request,
+            usesFastReply: read.usesFastReply, context)
+    }
+
+    @inline(__always)
+    private static func reply(
+        with found: RecordView?, mayBeStale: Bool, to id: RequestID, usesFastReply: Bool,
+        _ context: NodeContext
+    ) {
+        if usesFastReply, let found, !found.contentType.isChunked,
+            found.valueLength <= maxFastPathValueSize
         {
-            context.replies.add(found, to: read.request)
-        } else if read.usesFastReply, buffered == nil, found == nil {
-            context.replies.add(fastPath: .absent, to: read.request)
+            context.replies.add(found, to: id)
+        } else if usesFastReply, found == nil {
+            context.replies.add(fastPath: .absent, to: id)
         } else {
-            let isStale = !read.isLocalOwner && read.level == .one
-            let entry = found.map { StoredEntry($0, mayBeStale: isStale) } ?? buffered
-            context.reply(.entry(entry), to: read.request)
+            context.reply(.entry(found.map { StoredEntry($0, mayBeStale: mayBeStale) }), to: id)
         }
     }
 
-    private mutating func discardBufferedValue(of index: Int) {
-        if let valueIndex = fastPath[index].value { _ = bufferedValues.take(valueIndex) }
-        fastPath[index].value = nil
+    private mutating func takeBufferedRecord(of index: Int) -> [UInt8]? {
+        fastPath[index].record.take().map { bufferedRecords.take($0) }
     }
 
     /// Restarts a fast-path read on the general path.
@@ -1089,7 +1115,7 @@ extension ReadPath {
     ) {
         let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
         defer { context.enter(outer) }
-        discardBufferedValue(of: index)
+        _ = takeBufferedRecord(of: index)
         if let request = fastPath[index].quorumRead.map({ quorumReads.take($0) }) {
             fastPath.finish(at: index)
             return readOnGeneralPath(request, context, replica)
@@ -1127,8 +1153,9 @@ extension ReadPath {
 
     /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
     package func nextWake(_ context: NodeContext) -> Instant {
-        guard let oldest = fastPath.oldest else { return hedging.nextDeadline }
+        let hedge = hedging.timers.nextDeadline ?? .distantFuture
+        guard let oldest = fastPath.oldest else { return hedge }
         let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
-        return min(hedging.nextDeadline, Instant(nanoseconds: timeout))
+        return min(min(hedge, hedging.nextFastPathHedge), Instant(nanoseconds: timeout))
     }
 }

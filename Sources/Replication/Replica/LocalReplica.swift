@@ -1231,11 +1231,11 @@ extension LocalReplica {
     /// have missed writes.
     package func advance(to next: MonotonicAndWallTime, _ context: NodeContext) {
         guard next != context.now else { return }
-        let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))
         let pause = next.instant - context.now.instant
         context.advance(to: next)
         store.keyChanges.journal?.now = next.wall
-        guard pause >= threshold else { return }
+        guard pause.wholeMilliseconds >= 150, pause >= min(Self.maxSilence, context.timeouts.retry)
+        else { return }
         partitions.lease.update(context)
         markAllBehind(context)
         if pause >= Self.maxSilence { recordAbsence(context) }

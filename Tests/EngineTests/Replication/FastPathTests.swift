@@ -4,6 +4,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineFrontends
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
@@ -49,6 +50,82 @@ struct FastPathTests {
         #expect(
             frames[.readBatchReply, default: 0] > 0 && frames[.versionBatchReply, default: 0] > 0)
         #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+    }
+
+    @Test("a value that arrives before its confirmation is replied through the shared buffer")
+    func valueBeforeVersion() {
+        let cluster = ThreeNodeCluster(owners: 2)
+        _ = cluster.call([["SET", "k", "v"]])
+        cluster.delayed = (from: 2, to: 0)
+        let (early, frames) = cluster.call([["GET", "k"]])
+        #expect(early == "" && frames[.readBatchReply] == 1)
+        cluster.delayed = nil
+        _ = cluster.exchange()
+        let fastPathReplies = cluster.nodes[0].node.context.replies.fastPath.replies.count
+        #expect(fastPathReplies == 1 && cluster.client.proceed() == "$1\r\nv\r\n")
+    }
+
+    /// Returns a cluster in which each partition has one of the given lists of owners, in turn.
+    private static func cluster(rows: [[UInt16]]) throws -> ThreeNodeCluster {
+        let cluster = ThreeNodeCluster(owners: rows[0].count)
+        let base = try #require(cluster.nodes[0].topology)
+        let owners = Partition.all.flatMap { rows[Int($0.number) % rows.count] }
+        let table = try #require(OwnerTable(uniform: owners))
+        let topology = Topology(
+            cluster: base.cluster, clusterID: base.clusterID, epoch: base.epoch,
+            replicas: rows[0].count, members: base.members, owners: table, settings: base.settings)
+        cluster.install(try #require(topology))
+        return cluster
+    }
+
+    @Test("a non-owner's reads share frames although their keys prefer different owners")
+    func nonOwnerSharesFrames() throws {
+        let cluster = try Self.cluster(rows: [[1, 2], [2, 1]])
+        let (reply, frames) = cluster.call([["MGET"] + Self.keys])
+        #expect(reply == "*30\r\n" + String(repeating: "$-1\r\n", count: 30))
+        #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1)
+    }
+
+    @Test("local keys behind remote ones in a pipeline avoid the general path")
+    func localBehindRemote() throws {
+        let cluster = try Self.cluster(rows: [[0], [1]])
+        let node = cluster.nodes[0].node
+        let local = Self.keys.filter { node.context.isOwner(of: Partition(of: GrepvineKey($0))) }
+        let keys = Self.keys.filter { !local.contains($0) } + local
+        try #require(!local.isEmpty && local.count < keys.count)
+        func run(_ commands: [[String]]) -> String {
+            var input = IOBuffer()
+            var output = IOBuffer()
+            input.append(commands.flatMap { TestRedisClient.command($0) })
+            cluster.client.session.receive(&input, node: node, output: &output)
+            _ = cluster.exchange()
+            #expect(!node.effects.contains { if case .reply = $0 { true } else { false } })
+            return cluster.client.proceed()
+        }
+        #expect(run(keys.map { ["SET", $0, $0] }) == String(repeating: "+OK\r\n", count: 30))
+        let values = keys.map { "$\($0.count)\r\n\($0)\r\n" }.joined()
+        #expect(run(keys.map { ["GET", $0] }) == values)
+        #expect(run([["MGET"] + keys]) == "*30\r\n" + values)
+    }
+
+    @Test("a local SET waits for an earlier command on its key (W2)")
+    func localOrder() throws {
+        let cluster = try Self.cluster(rows: [[0]])
+        let (reply, _) = cluster.call([
+            ["INCR", "k"], ["SET", "k", "5"], ["INCR", "k"], ["GET", "k"],
+        ])
+        #expect(reply == ":1\r\n+OK\r\n:6\r\n$1\r\n6\r\n")
+    }
+
+    @Test("a finished read leaves no hedge to wake the node for (R3)")
+    func noHedgeAfterReply() {
+        let node = cluster.nodes[0].node
+        _ = cluster.client.call("GET", "k")
+        let pending = node.reads.nextWake(node.context)
+        _ = cluster.exchange()
+        let finished = node.reads.nextWake(node.context)
+        #expect(pending < node.now.instant + node.context.timeouts.retry)
+        #expect(finished == .distantFuture)
     }
 
     @Test("a version mismatch between owners falls back to a per-key read (R2)", arguments: [1, 2])
