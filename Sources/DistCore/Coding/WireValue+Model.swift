@@ -29,8 +29,12 @@ extension Partition: WireValue {
     }
 }
 
-extension NodeID: WireStruct {
-    package static let layout = WireLayout(Self.init(high:low:), \.high, \.low)
+extension NodeID: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(self) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(high: body.read(), low: body.read())
+    }
 }
 
 extension GrepvineTime: WireStruct {

@@ -51,8 +51,8 @@ extension WireStruct {
 /// initializer, a field that is missing from the list is a compile error. `isValid` sees the result
 /// of the initializer, so that must neither trap nor correct its arguments.
 ///
-/// A key path costs tens of nanoseconds, so the items of bulk messages implement `WireValue`
-/// directly. The type is `Sendable` because its closures capture only an initializer and key paths.
+/// A field costs tens of nanoseconds, so the items of bulk messages implement `WireValue`
+/// directly. The type is `Sendable` because its closures capture only immutable values.
 package struct WireLayout<Value>: @unchecked Sendable {
     fileprivate let write: (Value, inout ByteWriter) -> Void
     fileprivate let read: (inout RawSpan) throws(MalformedMessage) -> Value
@@ -60,8 +60,34 @@ package struct WireLayout<Value>: @unchecked Sendable {
     package init<each Field: WireValue>(
         _ make: @escaping (repeat each Field) -> Value, _ fields: repeat KeyPath<Value, each Field>
     ) {
-        write = { value, body in repeat value[keyPath: each fields].write(to: &body) }
+        // A closure over the pack itself would look up the type of each key path in every call.
+        var writers: [FieldWriter] = []
+        repeat writers.append(FieldWriter(each fields))
+        write = { [writers] value, body in
+            unsafe withUnsafePointer(to: value) {
+                for writer in writers { unsafe writer.write($0, &body) }
+            }
+        }
         read = { (body) throws(MalformedMessage) in make(repeat try body.read((each Field).self)) }
+    }
+}
+
+/// Writes one field of the struct at an address, which must have the type of the key path's root.
+/// A stored field is read at its offset, because applying a key path takes several times as long.
+@safe private struct FieldWriter {
+    let write: (UnsafeRawPointer, inout ByteWriter) -> Void
+
+    init<Value, Field: WireValue>(_ field: KeyPath<Value, Field>) {
+        if let offset = MemoryLayout<Value>.offset(of: field) {
+            unsafe write = { address, body in
+                unsafe (address + offset).assumingMemoryBound(to: Field.self).pointee.write(
+                    to: &body)
+            }
+        } else {
+            unsafe write = { address, body in
+                unsafe address.load(as: Value.self)[keyPath: field].write(to: &body)
+            }
+        }
     }
 }
 
@@ -206,16 +232,17 @@ extension Array: WireValue where Element: WireValue {
 /// A list of keys and values, sorted by their encoding so that equal dictionaries have equal bytes.
 extension Dictionary: WireValue where Key: WireValue, Value: WireValue {
     package func write(to body: inout ByteWriter) {
-        let entries = map { key, value in
-            var entry = ByteWriter()
-            key.write(to: &entry)
-            value.write(to: &entry)
-            return entry.bytes
-        }
         body.write(UInt32(count))
-        for entry in entries.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            body.write(raw: entry)
+        var (entries, ranges) = (ByteWriter(), [Range<Int>]())
+        for (key, value) in self {
+            let start = entries.bytes.count
+            key.write(to: &entries)
+            value.write(to: &entries)
+            ranges.append(start..<entries.bytes.count)
         }
+        let bytes = entries.bytes
+        ranges.sort { one, other in one.lexicographicallyPrecedes(other) { bytes[$0] < bytes[$1] } }
+        for range in ranges { body.write(raw: bytes[range]) }
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {

@@ -76,10 +76,18 @@ package struct ClusterSettings: Hashable, Sendable {
     package init() {}
 }
 
-// The encodings of these types in a topology, which also determine its digest.
+// The encodings of these types in a topology, which also determine its digest. Every move
+// sends a topology, so the moves are encoded without a `WireLayout`, by specialised code.
 
-extension PartitionMove: WireStruct {
-    package static let layout = WireLayout(Self.init, \.source, \.destination)
+extension PartitionMove: WireValue {
+    package func write(to body: inout ByteWriter) {
+        source.write(to: &body)
+        destination.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(source: body.read(), destination: body.read())
+    }
 }
 
 extension RebalancePlan: WireStruct {
@@ -88,19 +96,26 @@ extension RebalancePlan: WireStruct {
         \.moveCount, \.epoch, \.isRollback)
 }
 
-extension RebalanceState: WireStruct {
-    package static let layout = WireLayout(
-        Self.init(_:_:_:_:_:), \.moves, \.changedAt, \.staleOwners, \.resets, \.plan)
+extension RebalanceState: WireValue {
+    package func write(to body: inout ByteWriter) {
+        moves.write(to: &body)
+        changedAt.write(to: &body)
+        staleOwners.write(to: &body)
+        resets.write(to: &body)
+        plan.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        var state = Self()
+        state.moves = try body.read()
+        state.changedAt = try body.read()
+        state.staleOwners = try body.read()
+        state.resets = try body.read()
+        state.plan = try body.read(RebalancePlan?.self)
+        return state
+    }
 
     package var isValid: Bool { resets.values.allSatisfy { $0.rawValue <= Int64.max } }
-
-    private init(
-        _ moves: [Partition: PartitionMove], _ changedAt: [UInt64], _ staleOwners: [Partition: Int],
-        _ resets: [Partition: HybridTimestamp], _ plan: RebalancePlan?
-    ) {
-        (self.moves, self.changedAt, self.staleOwners) = (moves, changedAt, staleOwners)
-        (self.resets, self.plan) = (resets, plan)
-    }
 }
 
 extension ClusterSettings: WireStruct {
