@@ -95,7 +95,8 @@ enum LifeCycleCall: ComponentVisitor {
     case tick
     case linkUp(NodeID)
     case linkDown(NodeID)
-    case adopt(Topology, after: Topology?)
+    /// Indirect, because each call copies this value for every component.
+    indirect case adopt(Topology, after: Topology?)
     case reroute(PartitionSet)
     case sessionClosed(UInt64)
 

@@ -37,13 +37,16 @@ package struct PartitionOwnerLookup {
         var owners = Array(repeating: Owner(packed: (-1, 0)), count: width * Partition.count)
         var (owned, preferred) = (PartitionSet(), PartitionSet())
         let rotation = ids.indices.map { ($0 + ids.count - successor) % ids.count }
+        let (table, ownIndex) = (topology.owners, topology.position(of: own))
+        let order = table.indexes.map { rotation[Int($0)] }
         for partition in Partition.all {
-            let members = topology.ownerIndexes(of: partition)
-            for (rank, member) in members.enumerated() {
-                let position = members.count { rotation[Int($0)] < rotation[Int(member)] }
+            let entries = table.range(of: partition)
+            for entry in entries {
+                let (member, rank) = (Int(table.indexes[entry]), entry - entries.lowerBound)
+                let position = entries.count { order[$0] < order[entry] }
                 owners[Int(partition.number) * width + position] = Owner(
-                    packed: (positions[Int(member)], UInt16(rank)))
-                guard ids[Int(member)] == own else { continue }
+                    packed: (positions[member], UInt16(rank)))
+                guard member == ownIndex else { continue }
                 owned.insert(partition)
                 if rank == 0 { preferred.insert(partition) }
             }
@@ -54,7 +57,7 @@ package struct PartitionOwnerLookup {
             ? []
             : Partition.all.map {
                 topology.quorumRule(of: $0) == .majority
-                    ? UInt8(clamping: topology.ownerIndexes(of: $0).count) : 0
+                    ? UInt8(clamping: table.range(of: $0).count) : 0
             }
     }
 

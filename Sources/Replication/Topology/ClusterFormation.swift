@@ -395,9 +395,14 @@ extension ClusterFormation {
 extension Topology {
     /// Returns the partitions whose owners have changed since an earlier topology.
     package func partitionsChanged(since old: Topology) -> PartitionSet {
-        PartitionSet(
+        // Equal indexes name equal owners only while the members stay the same.
+        let hasSameMembers = members.map(\.id) == old.members.map(\.id)
+        return PartitionSet(
             Partition.all.filter {
-                changedAt($0) > old.epoch || owners(of: $0) != old.owners(of: $0)
+                guard changedAt($0) <= old.epoch else { return true }
+                return hasSameMembers
+                    ? ownerIndexes(of: $0) != old.ownerIndexes(of: $0)
+                    : owners(of: $0) != old.owners(of: $0)
             })
     }
 }

@@ -12,7 +12,7 @@ struct EvictionHistory {
         repeating: HybridTimestamp(rawValue: 0), count: Partition.count)
     /// The region of the table that each partition uses; nil for a partition that this node does
     /// not own.
-    private var regions: [Int?] = Array(0..<Partition.count)
+    private var regions: [Int?] = (0..<Partition.count).map { $0 }
     private var regionCount = Partition.count
     private var buckets = 1
     /// How many evicted keys the history can record individually, over all partitions.
