@@ -11,9 +11,19 @@ import GrepvineTransport
 /// requests, arrive as soon as no frame is ahead of them on their link. Gossip arrives at once.
 final class SmallCluster {
     final class Process {
-        var node: Node
+        let node: Node
+        private var knownWake: Instant?
 
         init(_ node: Node) { self.node = node }
+
+        /// The node's `nextWake`, which asks every component and changes only in a step.
+        var nextWake: Instant {
+            let time = knownWake ?? node.nextWake
+            knownWake = time
+            return time
+        }
+
+        func didStep() { knownWake = nil }
     }
 
     private struct Frame {
@@ -203,13 +213,16 @@ final class SmallCluster {
                 disk.writeCheckpoint(of: process.node, leavesFiles: false)
             }
         }
-        for effect in process.node.effects { perform(effect, of: node) }
-        process.node.effects.removeAll(keepingCapacity: true)
-        for index in process.node.peers.all.indices
-        where process.node.peers.all[index].isConnected {
-            let link = Link(source: node, target: Self.number(of: process.node.peers.all[index].id))
-            let outbox = process.node.peers.all[index].outbox
-            if !outbox.isEmpty { outbox.drain { enqueue($0, on: link) } }
+        process.didStep()
+        var effects: [NodeEffect] = []
+        process.node.context.swapEffects(with: &effects)
+        for effect in effects { perform(effect, of: node) }
+        let peers = process.node.peers
+        for index in 0..<peers.all.count where peers.all[index].isConnected {
+            let outbox = peers.all[index].outbox
+            guard !outbox.isEmpty else { continue }
+            let link = Link(source: node, target: Self.number(of: peers.all[index].id))
+            outbox.drain { enqueue($0, on: link) }
         }
     }
 
@@ -228,7 +241,7 @@ final class SmallCluster {
 
     /// The time of the next timer in milliseconds.
     var nextTimer: Int {
-        let next = processes.lazy.compactMap { $0?.node.nextWake.nanoseconds }.min()
+        let next = processes.lazy.compactMap { $0?.nextWake.nanoseconds }.min()
         return next.map { max(now + 1, Int(($0 + 999_999) / 1_000_000)) } ?? .max
     }
 
@@ -241,7 +254,7 @@ final class SmallCluster {
                 reconnect(link)
             }
             for node in processes.indices
-            where processes[node]?.node.nextWake ?? .distantFuture <= clocks(of: node).instant {
+            where processes[node]?.nextWake ?? .distantFuture <= clocks(of: node).instant {
                 drive(node) { $0.handle(.wake, at: $1) }
             }
         }
