@@ -39,6 +39,20 @@ struct ZoneRoutingTests {
         }
     }
 
+    @Test("an increment and a delete are one request each, to the owner in the client's zone")
+    func atomicCommands() async throws {
+        try await withZones(client: "c") { client, cluster in
+            // The scripted nodes refuse atomic commands.
+            _ = await thrown { try await client.strings.increment("k") }
+            try await client.strings.delete("k")
+            let requests = cluster.nodes.map { node in
+                node.dataRequests.filter { if case .settings = $0 { false } else { true } }
+            }
+            let increment = Request.atomic("k", AtomicCommand("incrby", "1"))
+            #expect(requests == [[], [], [increment, .delete("k", nil)]])
+        }
+    }
+
     @Test("LOCAL_QUORUM is never passed to a node in another zone")
     func confined() async throws {
         try await withZones(client: "c") { client, cluster in

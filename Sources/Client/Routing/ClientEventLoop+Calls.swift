@@ -417,13 +417,12 @@ extension ClientEventLoop {
         configuration.zone != nil && call.request.consistency == .localQuorum
     }
 
-    /// The owners that may coordinate a call, best first, as indexes into `memberLinks`. Atomic
-    /// commands keep the topology's order, because the first owner proposes them.
+    /// The owners that may coordinate a call, best first, as indexes into `memberLinks`. Redis
+    /// commands keep the topology's order, so that transactions on a busy key meet on one node.
     private func coordinators(among owners: ArraySlice<UInt16>, for call: PendingCall)
         -> ArraySlice<UInt16>
     {
         guard configuration.zone != nil || configuration.inProcessNode != nil else { return owners }
-        if case .atomic = call.request { return owners }
         if case .commands = call.request { return owners }
         let local = owners.filter { memberLinks[Int($0)].isInOwnZone }
         var order = isConfinedToZone(call) ? local : local + owners.filter { !local.contains($0) }
