@@ -130,6 +130,22 @@ struct BenchTests {
         #expect(await bench("--skip-load").code == .negative)
     }
 
+    @Test(
+        "a round deletes each key once, the next finds them again, and a missing key is a miss",
+        .long, arguments: ["--mode=proxy", "--rate=60"])
+    func deletes(load: String) async throws {
+        let node = try SingleNodeFixture()
+        func bench(_ flag: RawArgument) async -> ToolRun {
+            await node.run(
+                "bench", "--keys=7", "--clients=3", "--seconds=60", "--rounds=2", "--test=delete",
+                "--json", RawArgument(load), flag)
+        }
+        let run = await bench("--no-keep-keys")
+        #expect(run.code == .success, "\(run.errors)")
+        #expect(run.output.contains(#""operations":14,"#))
+        #expect(await bench("--skip-load").output.contains(#""misses":7,"#))
+    }
+
     @Test("a run leaves other keys alone, also under its prefix", .long, arguments: ["", "shop:"])
     func otherKeys(prefix: String) async throws {
         let node = try SingleNodeFixture()

@@ -51,6 +51,7 @@ struct BenchWorkload: Sendable {
     }
 
     /// Runs one round of `calls` concurrent calls at a rate, or in a closed loop if it is nil.
+    /// A round of deletes ends early if it runs out of keys, and needs a `load` after it.
     @concurrent
     func round(_ operation: BenchOperation, calls: Int, rate: Int?, duration: Int64, seed: UInt64)
         async -> BenchRoundMeasurements
@@ -63,7 +64,10 @@ struct BenchWorkload: Sendable {
         var round = await withTaskGroup(of: BenchRoundMeasurements.self) { group in
             for task in 0..<calls {
                 let seed = seed &* 1_000_003 &+ UInt64(task)
-                group.addTask { await runLoop(operation, until: start + duration, seed: seed) }
+                group.addTask {
+                    let numbers = keyNumbers(for: operation, task: task, of: calls, seed: seed)
+                    return await runLoop(operation, on: numbers, until: start + duration)
+                }
             }
             return await group.reduce(into: BenchRoundMeasurements()) { $0.merge($1) }
         }
@@ -71,17 +75,28 @@ struct BenchWorkload: Sendable {
         return round
     }
 
-    private func runLoop(_ operation: BenchOperation, until end: Int64, seed: UInt64) async
-        -> BenchRoundMeasurements
+    /// Returns the key numbers for one of several tasks. They are random and endless, except for
+    /// deletes: the tasks share out the keys, so that each delete finds a value.
+    private func keyNumbers(for operation: BenchOperation, task: Int, of tasks: Int, seed: UInt64)
+        -> AnyIterator<Int>
     {
-        var (round, random) = (BenchRoundMeasurements(), SeededGenerator(seed: seed))
-        var counts: [Int: Int64] = [:]
-        repeat {
-            let number = Int.random(in: 0..<keys, using: &random)
+        if operation == .delete {
+            return AnyIterator(stride(from: task, to: keys, by: tasks).makeIterator())
+        }
+        var random = SeededGenerator(seed: seed)
+        return AnyIterator { Int.random(in: 0..<keys, using: &random) }
+    }
+
+    private func runLoop(
+        _ operation: BenchOperation, on numbers: AnyIterator<Int>, until end: Int64
+    ) async -> BenchRoundMeasurements {
+        var (round, counts) = (BenchRoundMeasurements(), [Int: Int64]())
+        for number in numbers {
             let call = await call(operation, number, above: counts[number])
             round.record(call.outcome, latency: call.latency)
             if case .counted(let count) = call.outcome { counts[number] = count }
-        } while now < end
+            if now >= end { break }
+        }
         return round
     }
 
@@ -89,14 +104,15 @@ struct BenchWorkload: Sendable {
     private func runBursts(
         _ operation: BenchOperation, of calls: Int, _ schedule: BenchSchedule, seed: UInt64
     ) async -> BenchRoundMeasurements {
-        var (round, random) = (BenchRoundMeasurements(), SeededGenerator(seed: seed))
-        var (schedule, counts) = (schedule, [Int: Int64]())
+        var (round, schedule, counts) = (BenchRoundMeasurements(), schedule, [Int: Int64]())
+        let numbers = keyNumbers(for: operation, task: 0, of: 1, seed: seed)
         let (start, duration) = (now, schedule.bursts * schedule.interval)
         for burst in 1...schedule.bursts {
+            let burstNumbers = (0..<calls).compactMap { _ in numbers.next() }
+            if burstNumbers.isEmpty { break }
             let sent = now
             await withTaskGroup(of: Call.self) { group in
-                for _ in 0..<calls {
-                    let number = Int.random(in: 0..<keys, using: &random)
+                for number in burstNumbers {
                     let count = counts[number]
                     group.addTask { await self.call(operation, number, above: count) }
                 }
@@ -128,6 +144,7 @@ struct BenchWorkload: Sendable {
                 let stored: [UInt8]? = try await keyspace.get(key)
                 if stored != value { outcome = stored == nil ? .miss : .wrongValue }
             case .set: try await keyspace.set(key, value)
+            case .delete: if try await !keyspace.delete(key).existed { outcome = .miss }
             case .incr:
                 let count = try await keyspace.increment(key)
                 outcome = count > earlier ?? .min ? .counted(count) : .wrongValue

@@ -63,10 +63,10 @@ struct ClusterBench {
         for operation in values[.test] {
             for calls in values[.clients] {
                 var row = BenchReport.Row(operation: operation, calls: calls)
-                row.results = await measure(row, routes, at: values[.benchRate], for: duration)
+                row.results = try await measure(row, routes, at: values[.benchRate], for: duration)
                 if derivesRate {
                     let rate = BenchSchedule.rate(below: row.results.map(\.throughput.median))
-                    row.results += await measure(row, routes, at: rate, for: duration)
+                    row.results += try await measure(row, routes, at: rate, for: duration)
                 }
                 rows.append(row)
             }
@@ -77,7 +77,7 @@ struct ClusterBench {
     /// Returns the result of each route at a rate, or in a closed loop if it is nil.
     private func measure(
         _ row: BenchReport.Row, _ routes: [Route], at rate: Int?, for duration: Int64
-    ) async -> [BenchResult] {
+    ) async throws -> [BenchResult] {
         var rounds = [[BenchRoundMeasurements]](repeating: [], count: routes.count)
         for number in 0..<values[.rounds] {
             showProgress(
@@ -90,6 +90,7 @@ struct ClusterBench {
                 let round = await routes[index].workload.round(
                     row.operation, calls: row.calls, rate: rate, duration: duration, seed: seed)
                 rounds[index].append(round)
+                if row.operation == .delete { try await routes[index].workload.load() }
             }
         }
         return zip(routes, rounds).map { BenchResult(mode: $0.mode, rate: rate, rounds: $1) }
@@ -108,5 +109,5 @@ package enum BenchMode: String, CaseIterable, SettingValue, Sendable {
 
 /// The command that a benchmark measures.
 enum BenchOperation: String, CaseIterable, SettingValue, Sendable {
-    case get, set, incr
+    case get, set, incr, delete
 }

@@ -65,8 +65,9 @@ extension Setting {
         flag: "test", .list(.choice(of: BenchOperation.self)), default: .text("get,set"),
         .load,
         for: ["bench"],
-        "Commands to run in the benchmark: get, set or incr, which increments "
-            + "the keys \(BenchKey.namespace)counter:0 and so on.")
+        "Commands to run in the benchmark: get, set, incr or delete. incr increments the keys "
+            + "\(BenchKey.namespace)counter:0 and so on. A round of delete removes each key at "
+            + "most once, and the keys are loaded again after it.")
     package static let clients = Flag<[Int]>(
         flag: "clients", .list(.integer(1...10_000)), default: .text("4,16,50"), .load,
         for: ["bench"], "Numbers of concurrent calls, each of which is measured separately.")
