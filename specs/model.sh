@@ -2,7 +2,7 @@
 # Checks the models with spin: each protocol must hold, and each variant that omits one of its rules
 # must violate an assertion. specs/README.md explains the configurations.
 #
-# Usage: specs/model.sh [atomic-commands|partition-move|membership-lease]
+# Usage: specs/model.sh [atomic-commands|one-phase-round|partition-move|membership-lease]
 set -euo pipefail
 specs=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
@@ -60,6 +60,27 @@ atomic_commands() {
     check fails ONLY=2 MAX_BALLOT=2 "$forwarded" PROPOSER_STORES_FIRST
 }
 
+one_phase_round() {
+    model=one-phase-round.pml
+    echo "One-phase rounds:"
+    check holds VERSIONS=3
+    check holds RESTART
+    check holds DATA_LOSS
+    check holds VERSIONS=2 MOVE
+
+    echo "Variants without one rule, which must fail:"
+    check fails ONLY=1 NO_LOCAL_PROMISE
+    check fails ONLY=1 ACCEPT_DESPITE_PROMISE
+    check fails ONLY=2 FORGET_REFUSALS
+    check fails ONLY=2 ONE_REFUSAL_DECIDES
+    check fails ONLY=1 RESTART UNLOGGED_PROMISE
+    check fails ONLY=2 RESTART RESEND_WITH_BASE
+    check fails ONLY=2 DATA_LOSS RECOVERING_REPLICA_REFUSES
+    check fails ONLY=1 DATA_LOSS ACCEPT_OUTLIVES_RECOVERY
+    check fails ONLY=1 VERSIONS=2 MOVE NO_EPOCH_CHECK
+    check fails ONLY=1 VERSIONS=2 MOVE ONE_PHASE_WHILE_JOINT
+}
+
 partition_move() {
     model=partition-move.pml
     echo "Partition moves:"
@@ -108,10 +129,11 @@ membership_lease() {
 
 case "${1:-}" in
     atomic-commands) atomic_commands ;;
+    one-phase-round) one_phase_round ;;
     partition-move) partition_move ;;
     membership-lease) membership_lease ;;
-    "") atomic_commands; partition_move; membership_lease ;;
-    *) echo "usage: $0 [atomic-commands|partition-move|membership-lease]" >&2; exit 2 ;;
+    "") atomic_commands; one_phase_round; partition_move; membership_lease ;;
+    *) echo "usage: $0 [atomic-commands|one-phase-round|partition-move|membership-lease]" >&2; exit 2 ;;
 esac
 
 echo "$checked configurations, $failures unexpected results"
