@@ -100,7 +100,8 @@ extension AtomicCommand {
 
     /// Whether the command can be part of a batch (`init(batching:if:)`).
     package var isBatchable: Bool {
-        !isScript && !isNoOp && !isCollectionRead && !isCompute && !isBatch && !hasComplexPath
+        !isScript && !isNoOp && !isCollectionRead && !isCompute && id != Self.batchID
+            && !hasComplexPath
     }
 
     /// Whether this is a JSON command that may read its document many times, as a filter, a union
@@ -138,11 +139,13 @@ extension AtomicCommand {
 
     /// Parses an offset. `#N` counts fields of the type that precedes it, as in BITFIELD.
     private func offset(at index: Int) -> Int {
-        func number(_ text: [UInt8]) -> Int { Int(max(0, min(Int64(decimal: text) ?? 0, 1 << 30))) }
+        func number(_ text: ArraySlice<UInt8>) -> Int {
+            Int(max(0, min(Int64(decimal: text) ?? 0, 1 << 30)))
+        }
         guard index < arguments.count else { return 0 }
         let text = arguments[index]
         guard text.first == UInt8(ascii: "#") else { return number(text) }
-        return number(Array(text.dropFirst())) * number(Array(arguments[index - 1].dropFirst()))
+        return number(text.dropFirst()) * number(arguments[index - 1].dropFirst())
     }
 }
 
@@ -159,7 +162,7 @@ extension AtomicCommand {
     }
 
     package var growth: Growth {
-        guard let commands = batchedCommands else {
+        guard isBatch else {
             if let change = mutation?.change {
                 return change == .delete || change == .expire ? .never : .possible
             }
@@ -167,24 +170,9 @@ extension AtomicCommand {
             if isNoOp || traits.contains(.removes) || !mayWrite { return .never }
             return isScript || traits.contains(.mayRemove) ? .unknown : .possible
         }
-        guard let first = commands.first else { return .never }
+        guard let first = parts.first else { return .never }
         let growth = first.growth
-        return commands.allSatisfy { $0.growth == growth } ? growth : .unknown
-    }
-
-    /// The commands of a batch (`init(batching:if:)`); nil for any other command.
-    package var batchedCommands: [AtomicCommand]? {
-        guard isBatch else { return nil }
-        var commands: [AtomicCommand] = []
-        var rest = arguments.dropFirst(2)
-        while let text = rest.popFirst(), let count = Int64(decimal: text), count > 0 {
-            let command = AtomicCommand(Array(rest.prefix(Int(count))))
-            // A nested batch is a syntax error.
-            guard !command.isBatch else { break }
-            commands.append(command)
-            rest = rest.dropFirst(Int(count))
-        }
-        return commands
+        return parts.allSatisfy { $0.growth == growth } ? growth : .unknown
     }
 }
 

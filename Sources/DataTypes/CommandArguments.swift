@@ -3,32 +3,31 @@ import GrepvineDistCore
 /// The arguments of a command. Index 0 is the command name. Reading a missing argument throws the
 /// "wrong number of arguments" error.
 struct CommandArguments {
-    private let arguments: [[UInt8]]
+    /// All arguments, including the command name.
+    let all: ArgumentVector
 
-    init(_ arguments: [[UInt8]]) { self.arguments = arguments }
+    init(_ arguments: ArgumentVector) { all = arguments }
 
     /// The number of arguments, including the command name.
-    var count: Int { arguments.count }
+    var count: Int { all.count }
 
-    var name: String { String(decoding: arguments[0], as: UTF8.self) }
+    var name: String { all.name }
 
-    subscript(index: Int) -> [UInt8] {
+    /// A view of an argument, whose indexes do not start at 0. It keeps the whole command in memory.
+    subscript(index: Int) -> ArraySlice<UInt8> {
         get throws(CommandFailure) {
-            guard index < arguments.count else { throw .wrongArity }
-            return arguments[index]
+            guard index < all.count else { throw .wrongArity }
+            return all[index]
         }
     }
 
-    func slice(_ first: Int, count: Int) throws(CommandFailure) -> [[UInt8]] {
-        guard first + count <= arguments.count else { throw .wrongArity }
-        return Array(arguments[first..<first + count])
-    }
+    /// Returns an argument in storage of its own, as a key, a value or an element needs.
+    func copy(_ index: Int) throws(CommandFailure) -> [UInt8] { Array(try self[index]) }
 
-    /// All arguments, including the command name.
-    var all: [[UInt8]] { arguments }
+    /// Returns views of the arguments from index `first` to the end.
+    func rest(_ first: Int) -> Slice<ArgumentVector> { all.dropFirst(first) }
 
-    /// Returns the arguments from index `first` to the end.
-    func rest(_ first: Int) -> ArraySlice<[UInt8]> { arguments.dropFirst(first) }
+    func copies(from first: Int) -> [[UInt8]] { rest(first).map { Array($0) } }
 
     /// Throws unless the arguments after the command name form pairs, such as key and value.
     func requirePairs() throws(CommandFailure) {

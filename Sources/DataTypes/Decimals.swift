@@ -3,22 +3,24 @@ import GrepvineDistCore
 extension Int64 {
     /// Parses an integer in Redis's canonical form: an optional minus sign and digits without
     /// leading zeros.
-    package init?(decimal text: [UInt8]) {
+    package init?(decimal text: ArraySlice<UInt8>) {
         let isNegative = text.first == UInt8(ascii: "-")
-        let start = isNegative ? 1 : 0
+        let start = text.startIndex + (isNegative ? 1 : 0)
         // Nineteen digits cannot overflow an unsigned number.
-        guard (1...19).contains(text.count - start),
+        guard (1...19).contains(text.endIndex - start),
             text[start] != UInt8(ascii: "0") || text.count == 1
         else { return nil }
         var magnitude: UInt64 = 0
-        for index in start..<text.count {
+        for index in start..<text.endIndex {
             let digit = text[index] &- UInt8(ascii: "0")
             guard digit < 10 else { return nil }
             magnitude = magnitude * 10 + UInt64(digit)
         }
-        guard magnitude <= UInt64(Int64.max) + UInt64(start) else { return nil }
+        guard magnitude <= UInt64(Int64.max) + (isNegative ? 1 : 0) else { return nil }
         self.init(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
     }
+
+    package init?(decimal text: [UInt8]) { self.init(decimal: text[...]) }
 
     /// The canonical decimal form.
     var decimal: [UInt8] {
@@ -48,8 +50,8 @@ extension [UInt8] {
 
 extension Double {
     /// Parses a finite decimal number without surrounding spaces.
-    package init?(decimal text: [UInt8]) {
-        if let integer = Double(digits: text[...]) {
+    package init?(decimal text: ArraySlice<UInt8>) {
+        if let integer = Double(digits: text) {
             self = integer
             return
         }
@@ -59,6 +61,8 @@ extension Double {
         else { return nil }
         self = number
     }
+
+    package init?(decimal text: [UInt8]) { self.init(decimal: text[...]) }
 
     /// Parses an integer of up to 15 digits, which a `Double` represents exactly.
     init?(digits: ArraySlice<UInt8>) {

@@ -27,7 +27,7 @@ final class LuaEngine: ScriptEngine {
     deinit { for interpreter in interpreters { grepvine_lua_close(interpreter.lua) } }
 
     func run(
-        _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
+        _ script: ArraySlice<UInt8>, keys: Slice<ArgumentVector>, arguments: Slice<ArgumentVector>,
         in context: inout TransactionContext
     ) -> CommandReply {
         let permissions = context.permissions
@@ -44,7 +44,7 @@ final class LuaEngine: ScriptEngine {
     }
 
     func compileError(in script: [UInt8]) -> String? {
-        withScript(script, for: nil, nil) { _, state, isCompiled -> String? in
+        withScript(script[...], for: nil, nil) { _, state, isCompiled -> String? in
             guard !isCompiled, let error = lua_tolstring(state, -1, nil) else { return nil }
             return "ERR Error compiling script (new function): \(String(cString: error))"
         } ?? .some(Self.outOfMemory)
@@ -53,7 +53,7 @@ final class LuaEngine: ScriptEngine {
     /// Calls `body` with the script's function on the stack, or with the compiler's error. Returns
     /// nil if no interpreter can be created.
     private func withScript<Result>(
-        _ script: [UInt8], for run: LuaScriptRun?, _ permissions: TransactionPermissions?,
+        _ script: ArraySlice<UInt8>, for run: LuaScriptRun?, _ permissions: TransactionPermissions?,
         _ body: (_ lua: OpaquePointer, _ state: OpaquePointer, _ isCompiled: Bool) -> Result
     ) -> Result? {
         let index = interpreters.lastIndex { $0.permissions == permissions }

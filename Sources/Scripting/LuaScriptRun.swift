@@ -37,10 +37,10 @@ final class LuaScriptRun {
 
     /// Runs the function on top of the stack with the given `KEYS` and `ARGV`.
     func execute(
-        in lua: OpaquePointer, _ state: OpaquePointer, keys: [[UInt8]],
-        arguments: ArraySlice<[UInt8]>
+        in lua: OpaquePointer, _ state: OpaquePointer, keys: Slice<ArgumentVector>,
+        arguments: Slice<ArgumentVector>
     ) -> CommandReply {
-        push(strings: keys[...], state)
+        push(strings: keys, state)
         push(strings: arguments, state)
         guard grepvine_lua_run(lua) == 0 else { return errorReply(state) }
         let reply = reply(-1, state, depth: 0)
@@ -69,7 +69,7 @@ final class LuaScriptRun {
         return (hasCode ? "" : "ERR ") + String(decoding: text, as: UTF8.self)
     }
 
-    private func push(strings: ArraySlice<[UInt8]>, _ state: OpaquePointer) {
+    private func push(strings: Slice<ArgumentVector>, _ state: OpaquePointer) {
         lua_createtable(state, Int32(clamping: strings.count), 0)
         for (index, string) in strings.enumerated() {
             push(string, state)
@@ -77,17 +77,22 @@ final class LuaScriptRun {
         }
     }
 
-    private func push(_ string: [UInt8], _ state: OpaquePointer) {
+    private func push(_ string: [UInt8], _ state: OpaquePointer) { push(string[...], state) }
+
+    private func push(_ string: ArraySlice<UInt8>, _ state: OpaquePointer) {
         string.withUnsafeBytes { bytes in
             lua_pushlstring(
                 state, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), string.count)
         }
     }
 
-    func string(_ index: Int32, _ state: OpaquePointer) -> [UInt8] {
+    func string(_ index: Int32, _ state: OpaquePointer) -> [UInt8] { Array(bytes(index, state)) }
+
+    /// Returns the bytes of a string, which are valid while it is on the stack.
+    private func bytes(_ index: Int32, _ state: OpaquePointer) -> UnsafeRawBufferPointer {
         var length = 0
-        guard let start = lua_tolstring(state, index, &length) else { return [] }
-        return Array(UnsafeRawBufferPointer(start: start, count: length))
+        let start = lua_tolstring(state, index, &length)
+        return UnsafeRawBufferPointer(start: start, count: start == nil ? 0 : length)
     }
 
     /// Executes one `redis.call` or library call and pushes its result. Returns 1 if that is an
@@ -96,11 +101,19 @@ final class LuaScriptRun {
         if lua_type(state, 1) == LUA_TSTRING, lua_tolstring(state, 1, nil).pointee == 0x20 {
             return callLibrary(state, count)
         }
-        let command = (1...count).map { index in
-            lua_type(state, index) == LUA_TNUMBER
-                ? Array(Self.argument(lua_tonumber(state, index)).utf8) : string(index, state)
+        let size = (1...count).reduce(0) {
+            $0 + (lua_type(state, $1) == LUA_TNUMBER ? 24 : lua_objlen(state, $1))
         }
-        var reply = transaction.pointee.performInScript(command)
+        var command = CommandBuffer(count: Int(count), size: size)
+        for index in 1...count {
+            if lua_type(state, index) == LUA_TNUMBER {
+                var number = Self.argument(lua_tonumber(state, index))
+                number.withUTF8 { command.append(UnsafeRawBufferPointer($0)) }
+            } else {
+                command.append(bytes(index, state))
+            }
+        }
+        var reply = transaction.pointee.performInScript(command.last)
         if reply.size > LuaEngine.maxMemory {
             reply = .error("ERR script exceeded the memory limit")
         }

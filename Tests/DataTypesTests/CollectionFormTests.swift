@@ -27,7 +27,7 @@ private struct Keyspace {
         var inputs: [GrepvineKey: StoredValue?] = [:]
         while true {
             var transaction = TransactionContext(inputs, context)
-            let replies = commands.map { transaction.perform($0) }
+            let replies = commands.map { transaction.perform(ArgumentVector($0)) }
             guard case .keys(let missing)? = transaction.missingInput else {
                 loadedChunks = inputs.keys.count { InternalKey.contains($0.bytes) }
                 for entry in transaction.entries where entry.value != entry.original {

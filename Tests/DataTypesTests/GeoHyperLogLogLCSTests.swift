@@ -12,7 +12,8 @@ struct GeoHyperLogLogLCSTests {
         var reply = CommandReply.null
         for command in commands.split(separator: ";") {
             let arguments = command.split(separator: " ").map { Array($0.utf8) }
-            reply = transaction.reading({ _ in .some(nil) }, during: { $0.perform(arguments) })
+            reply = transaction.reading(
+                { _ in .some(nil) }, during: { $0.perform(ArgumentVector(arguments)) })
         }
         return reply.text()
     }

@@ -17,7 +17,8 @@ struct MultiKeyCommandTests {
         return commands.split(separator: ";").map { command in
             var transaction = TransactionContext(
                 values, AtomicCommand.Context(now: time, maxValueSize: 10_000))
-            let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
+            let reply = transaction.perform(
+                ArgumentVector(command.split(separator: " ").map { Array($0.utf8) }))
             #expect(transaction.missingInput == nil)
             values = transaction.values(after: values)
             time = time + .seconds(1)
@@ -40,7 +41,8 @@ struct MultiKeyCommandTests {
             values, AtomicCommand.Context(now: Self.now, maxValueSize: 10_000))
         transaction.maxInputCount = 4
         for command in [refused, allowed] {
-            let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
+            let reply = transaction.perform(
+                ArgumentVector(command.split(separator: " ").map { Array($0.utf8) }))
             #expect(reply.text().contains("the limit is 4") == (command == refused))
         }
     }
@@ -80,7 +82,8 @@ struct MultiKeyCommandTests {
         func run(_ command: String, limit: Int) -> String {
             var transaction = TransactionContext(
                 values, AtomicCommand.Context(now: Self.now, maxValueSize: limit))
-            let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
+            let reply = transaction.perform(
+                ArgumentVector(command.split(separator: " ").map { Array($0.utf8) }))
             values = transaction.values(after: values)
             return reply.text()
         }
@@ -106,7 +109,8 @@ struct MultiKeyCommandTests {
     func missingKeys() {
         let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)
         var transaction = TransactionContext([:], context)
-        _ = transaction.perform(["zunionstore", "a", "2", "b", "c"].map { Array($0.utf8) })
+        _ = transaction.perform(
+            ArgumentVector(["zunionstore", "a", "2", "b", "c"].map { Array($0.utf8) }))
         #expect(transaction.missingInput == .keys(["b", "c"]))
     }
 
@@ -247,11 +251,15 @@ struct MultiKeyCommandTests {
         let context = AtomicCommand.Context(now: Self.now, maxValueSize: 1000)
         let nothing: StoredValue? = nil
         var transaction = TransactionContext(["a": nothing], context)
-        _ = transaction.perform(["xadd", "a", "5-1", "f", "1"].map { Array($0.utf8) })
+        _ = transaction.perform(
+            ArgumentVector(["xadd", "a", "5-1", "f", "1"].map { Array($0.utf8) }))
         let command = ["xread", "BLOCK", "0", "STREAMS", "a", "$"].map { Array($0.utf8) }
-        #expect(transaction.perform(command) == .null)
-        #expect(transaction.rewrittenCommand == command.dropLast() + [Array("5-1".utf8)])
-        _ = transaction.perform(["xadd", "a", "5-2", "f", "2"].map { Array($0.utf8) })
+        #expect(transaction.perform(ArgumentVector(command)) == .null)
+        #expect(
+            transaction.rewrittenCommand
+                == ArgumentVector(Array(command.dropLast()) + [Array("5-1".utf8)]))
+        _ = transaction.perform(
+            ArgumentVector(["xadd", "a", "5-2", "f", "2"].map { Array($0.utf8) }))
         #expect(
             transaction.perform(transaction.rewrittenCommand ?? []).text() == "[a [[5-2 [f 2]]]]")
     }

@@ -205,10 +205,10 @@ struct RPCAccessTests {
         let counter = AtomicCommand.increment(by: [0x31], creatingWithMilliseconds: [0x39])
         #expect(try counting.failure(of: .atomic("team/n", counter)) == nil)
         #expect(try counting.failure(of: .atomic("other/n", counter)) == .permissionDenied)
-        var overwrite = counter.arguments
-        overwrite[5] = Array("XX".utf8)
+        let overwrite = AtomicCommand(
+            batching: [AtomicCommand("set", "0", "XX", "PX", "9"), counter.parts[1]])
         #expect(
-            try counting.failure(of: .atomic("team/n", AtomicCommand(overwrite)))
+            try counting.failure(of: .atomic("team/n", overwrite))
                 == .permissionDenied)
         let blind = try node.client(["+@all", "%W~team/*"])
         let peek = AtomicCommand("set", "1", "GET")

@@ -29,7 +29,7 @@ struct RedisPermissionTests {
         let client = node.user("~* &*")
         for rule in RedisCommandNames.rules {
             let words = rule.name.split(separator: "|").map(String.init)
-            let spec = try #require(RESPCommandSpec.named(Array(words[0].utf8)))
+            let spec = try #require(RESPCommandSpec.named(CommandID(words[0])))
             #expect(rule.categories.contains(.fast) != rule.categories.contains(.slow))
             guard !spec.traits.contains(.noAuthentication),
                 words.count == 2 || spec.access.subcommands.isEmpty

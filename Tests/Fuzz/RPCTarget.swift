@@ -115,7 +115,9 @@ final class RPCTarget: FuzzTarget {
         (resumed.start, resumed.includesValues) = (.cursor("AAAA"), true)
         var projected = GrepQuery("")
         (projected.fields, projected.timeField, projected.order) = (["a"], "t", .newestFirst)
-        let commands = ["HSET a f 1", "LPUSH b x"].map { $0.words.map { Array($0.utf8) } }
+        let commands = ["HSET a f 1", "LPUSH b x"].map {
+            ArgumentVector($0.words.map { Array($0.utf8) })
+        }
         let requests: [Request] = [
             .grep(projected), .commands(commands, isTransaction: true),
             .commands([commands[0]], isTransaction: false), .trackedGet(key),
@@ -125,6 +127,7 @@ final class RPCTarget: FuzzTarget {
             .changesCancel(stream: 1), .statistics(StatisticsQuery(prefix: [97])),
             .get(key, nil), .set(key, value: [49], .text, .after(.seconds(1)), .all),
             .delete(key, nil), .expire(key, .never, nil), .flush, .grep(GrepQuery("a+")),
+            .atomic(key, .increment(by: [49], creatingWithMilliseconds: [57])),
             .atomic(key, AtomicCommand([Array("incrby".utf8), [49]])), .grepNext(stream: 1),
             .grepCancel(stream: 1), .topology, .members, .explain(key), .settings, .keyring(.list),
             .health, .topologyChange(.leave(["n3"])), .topologyReport(after: .join),

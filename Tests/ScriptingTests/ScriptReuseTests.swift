@@ -15,7 +15,7 @@ private final class CountingEngine: ScriptEngine {
     var runs = 0
 
     func run(
-        _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
+        _ script: ArraySlice<UInt8>, keys: Slice<ArgumentVector>, arguments: Slice<ArgumentVector>,
         in transaction: inout TransactionContext
     ) -> CommandReply {
         runs += 1
@@ -112,8 +112,10 @@ struct ScriptReuseTests {
                 var context = TransactionContext(
                     [:], AtomicCommand.Context(now: admin.test.now.wall, maxValueSize: 1024))
                 context.permissions = TransactionPermissions(user: "u\(user)", rights: .none)
+                let none: ArgumentVector = []
                 let reply = try Self.engine(of: admin.test).run(
-                    Array("return 1".utf8), keys: [], arguments: [], in: &context)
+                    ArraySlice("return 1".utf8), keys: none[...], arguments: none[...], in: &context
+                )
                 #expect(reply == .integer(1))
             }
             return try Self.engine(of: admin.test).lua.interpreterCount

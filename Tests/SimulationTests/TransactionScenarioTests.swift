@@ -15,7 +15,7 @@ struct TransactionScenarioTests {
         let simulator = scenario.simulator
         let number = simulator.ledger.history.beginTransfer(to: [0, 1])
         let commands = CoordinationWorkloads.lists[0...1].map { list in
-            [Array("rpush".utf8), list.bytes, Array("\(number)".utf8)]
+            ArgumentVector([Array("rpush".utf8), list.bytes, Array("\(number)".utf8)])
         }
         simulator.send(
             Transaction(.commands(commands)), .transfer(number), of: 0,

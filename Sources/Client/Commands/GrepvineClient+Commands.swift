@@ -107,7 +107,7 @@ extension GrepvineClient {
         _ commands: [[any GrepvineBytesConvertible]], isTransaction: Bool = false,
         isReadOnly: Bool = false, timeout: Duration?
     ) async throws -> GrepvineReply {
-        let commands = commands.map { $0.map { $0.grepvineBytes } }
+        let commands = commands.map { ArgumentVector($0.map { $0.grepvineBytes }) }
         let areScripts = commands.map {
             String(decoding: $0.first?.prefix(4) ?? [], as: UTF8.self).lowercasedKeyword == "eval"
         }
@@ -121,7 +121,7 @@ extension GrepvineClient {
         }
         // This argument is the first key in nearly all commands. Any node can serve the others.
         let key = commands[0].dropFirst(areScripts[0] ? 3 : 1).first
-        let target = key.map { PendingCall.Target.owner(Partition(of: GrepvineKey($0))) }
+        let target = key.map { PendingCall.Target.owner(Partition(of: GrepvineKey(Array($0)))) }
         let typedCall = makeCall(request, to: target ?? .anyNode(first: nil), timeout: timeout)
         typedCall.call.isIdempotent = isReadOnly
         let reply = try await perform(typedCall)

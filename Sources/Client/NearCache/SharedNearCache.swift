@@ -70,8 +70,8 @@ final class SharedNearCache: Sendable {
     func complete(_ request: Request, response: Response?) {
         if case .commands(let commands, _) = request {
             // The client has no command table, so any argument may be a key that has changed.
-            for argument in commands.flatMap({ $0.dropFirst() }) where GrepvineKey.isValid(argument)
-            {
+            let arguments = commands.flatMap { $0.dropFirst() }.map { Array($0) }
+            for argument in arguments where GrepvineKey.isValid(argument) {
                 complete(.delete(GrepvineKey(argument), nil), response: nil)
             }
             return

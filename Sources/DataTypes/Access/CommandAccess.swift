@@ -130,8 +130,8 @@ package struct CommandAccess: Sendable {
         return operation
     }
 
-    package func operation(_ command: [[UInt8]], database: Int) -> Operation? {
-        operation(count: command.count, database: database) { command[$0] }
+    package func operation(_ command: ArgumentVector, database: Int) -> Operation? {
+        operation(count: command.count, database: database) { Array(command[$0]) }
     }
 
     private static func keyword(_ argument: [UInt8]) -> String {

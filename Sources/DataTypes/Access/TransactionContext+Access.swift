@@ -5,7 +5,7 @@ import GrepvineDistCore
 extension TransactionContext {
     /// Returns the error for a command of a script that the caller may not run. Its keys have their
     /// database prefix.
-    func refusal(ofScriptCommand command: [[UInt8]]) -> CommandReply? {
+    func refusal(ofScriptCommand command: ArgumentVector) -> CommandReply? {
         guard let permissions else { return nil }
         let definition: CommandDefinition
         do { definition = try Self.definition(of: command) } catch { return error.reply }

@@ -79,7 +79,7 @@ package struct CollectionUpload: Sendable {
 extension AtomicCommand {
     /// Applies one part of a `CollectionUpload`: `ACTION TYPE CHECKPOINT EXPIRY TEXT`.
     static let uploadHandler: Handler = { (value, arguments, context) throws(CommandFailure) in
-        let text = try arguments[5]
+        let text = try arguments.copy(5)
         let type = GrepvineContentType(rawValue: UInt8(clamping: try arguments.integer(2)))
         guard [.list, .hash, .set, .sortedSet, .stream].contains(type),
             text.last == CollectionTextCodec.lineFeed,

@@ -136,7 +136,7 @@ extension AtomicCommand {
             var index = 2
             while index < arguments.count {
                 switch try arguments.option(index) {
-                case "MATCH": glob = RedisGlob.simplified(try arguments[index + 1])
+                case "MATCH": glob = RedisGlob.simplified(try arguments.copy(index + 1))
                 case "COUNT": count = try arguments.count(index + 1)
                 case "NOVALUES", "NOSCORES":
                     hasValues = false

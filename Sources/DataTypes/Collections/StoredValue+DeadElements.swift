@@ -7,8 +7,8 @@ extension StoredValue {
     package func removalOfFields(expiredAt time: GrepvineTime) -> AtomicCommand? {
         guard let field = expiringFields.first(where: { $0.expiry <= time }) else { return nil }
         // The condition never holds, and the name selects the chunk.
-        let command = AtomicCommand("hpexpireat", "0", "GT", "FIELDS", "1")
-        return AtomicCommand(command.arguments + [field.name])
+        let words = ["hpexpireat", "0", "GT", "FIELDS", "1"]
+        return AtomicCommand(words.map { Array($0.utf8) } + [field.name])
     }
 
     /// The name of the chunk that holds a stream's trimmed entries; nil if there is none.

@@ -41,7 +41,7 @@ package final class CommandDefinition: Sendable {
 
     /// The name in lower case.
     package let name: String
-    package let nameBytes: [UInt8]
+    package let id: CommandID
     /// The number of arguments, including the command name and key. As in Redis, −n means at least
     /// n.
     package let arity: Int
@@ -75,7 +75,7 @@ package final class CommandDefinition: Sendable {
     ) {
         (self.name, self.arity, self.group, self.summary) = (name, arity, group, summary)
         (self.keys, isWrite, self.blocking) = (keys, write, blocking)
-        (nameBytes, self.route, self.work) = (Array(name.utf8), route, work)
+        (id, self.route, self.work) = (CommandID(name), route, work)
         (self.handler, self.transactionHandler) = (handler, transactionHandler)
         collection = handler == nil ? nil : Self.collections[group]
         let isInPlace = write && collection != nil && collection != .stream
@@ -192,41 +192,22 @@ package final class CommandDefinition: Sendable {
 
     // MARK: - Lookup
 
-    /// A hash table of this module's commands. A request needs several lookups, for which the
-    /// SipHash of `Dictionary` is too slow.
-    private static let buckets: [[CommandDefinition]] = {
-        var buckets = [[CommandDefinition]](repeating: [], count: bucketCount)
-        let groups = [
+    /// This module's commands.
+    private static let table = Array(
+        [
             AtomicCommand.commands, AtomicCommand.hiddenCommands, TransactionContext.commands,
             shared, scripts,
-        ]
-        for command in groups.joined() { buckets[bucket(command.nameBytes)].append(command) }
-        return buckets
-    }()
-    private static let bucketCount = 1024
+        ].joined())
+    private static let index = CommandIndex(table)
 
-    private static func bucket(_ name: [UInt8]) -> Int {
-        guard name.count <= 24 else { return 0 }
-        return name.reduce(0) { $0 &* 31 &+ Int($1 | 0x20) } & (bucketCount - 1)
-    }
-
-    /// Looks up a command of this module by its case-insensitive name.
-    package static func named(_ name: [UInt8]) -> CommandDefinition? {
-        buckets[bucket(name)].first { command in
-            name.elementsEqual(command.nameBytes) {
-                ((65...90).contains($0) ? $0 | 0x20 : $0) == $1
-            }
-        }
-    }
-
-    fileprivate static func of(_ command: AtomicCommand) -> CommandDefinition? {
-        guard let name = command.arguments.first else { return nil }
-        return buckets[bucket(name)].first { $0.name == command.name }
+    /// Looks up a command of this module.
+    static func named(_ id: CommandID) -> CommandDefinition? {
+        index.position(of: id).map { table[$0] }
     }
 
     /// Returns the ACL rule of a command that must exist.
     package static func rule(of name: String) -> CommandRule {
-        guard let command = named(Array(name.utf8)) else {
+        guard let command = named(CommandID(name)) else {
             preconditionFailure("\(name) is not a command")
         }
         return command.access.rule
@@ -242,7 +223,15 @@ package final class CommandDefinition: Sendable {
     }
 }
 
+extension ArgumentVector {
+    /// The declaration of the command; nil if its name is unknown, or only the front end has it.
+    package var definition: CommandDefinition? { .named(id) }
+
+    /// The positions of the keys among the arguments.
+    package var keyPositions: [Int] { definition?.keys.all(in: count) { Array(self[$0]) } ?? [] }
+}
+
 extension AtomicCommand {
     /// The declaration of the command; nil if its name is unknown.
-    package var definition: CommandDefinition? { .of(self) }
+    package var definition: CommandDefinition? { arguments.definition }
 }

@@ -26,15 +26,16 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
-            guard try hash.element(arguments[1]) == nil else { return .flag(false) }
-            try hash.set([CollectionElement(arguments[1], arguments[2])])
+            let name = try arguments.copy(1)
+            guard try hash.element(name) == nil else { return .flag(false) }
+            try hash.set([CollectionElement(name, arguments.copy(2))])
             return .flag(true)
         },
         .reads(
             "hget", 3, "hash", "Returns the value of a hash field.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            reply(try TableValue(value, .hash, context).element(arguments[1]))
+            reply(try TableValue(value, .hash, context).element(arguments.copy(1)))
         },
         .reads(
             "hmget", -3, "hash", "Returns the values of the given hash fields.", traits: .fast,
@@ -42,7 +43,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let hash = try TableValue(value, .hash, context)
-            return .array(try hash.elements(named: arguments.rest(1)).map(reply))
+            return .array(try hash.elements(named: arguments.copies(from: 1)).map(reply))
         },
         .reads(
             "hgetall", 2, "hash", "Returns all fields and values of a hash.",
@@ -68,14 +69,15 @@ extension AtomicCommand {
             "hexists", 3, "hash", "Checks whether a hash field exists.", traits: .fast, access: []
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            .flag(try TableValue(value, .hash, context).element(arguments[1]) != nil)
+            .flag(try TableValue(value, .hash, context).element(arguments.copy(1)) != nil)
         },
         .reads(
             "hstrlen", 3, "hash", "Returns the length of a hash field's value.", traits: .fast,
             access: []
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            .count(try TableValue(value, .hash, context).element(arguments[1])?.value?.count ?? 0)
+            .count(
+                try TableValue(value, .hash, context).element(arguments.copy(1))?.value?.count ?? 0)
         },
         .reads(
             "hscan", -3, "hash", "Iterates over the fields and values of a hash.", elements: .scan,
@@ -90,7 +92,7 @@ extension AtomicCommand {
             "hincrby", 4, "hash", "Increments a hash field by an integer.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let (name, step) = (try arguments[1], try arguments.integer(2))
+            let (name, step) = (try arguments.copy(1), try arguments.integer(2))
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             let old = try hash.element(name)
@@ -110,7 +112,7 @@ extension AtomicCommand {
             traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let name = try arguments[1]
+            let name = try arguments.copy(1)
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             let field = try hash.element(name)
@@ -122,7 +124,7 @@ extension AtomicCommand {
             guard (old + step).isFinite else {
                 throw CommandFailure(text: "ERR increment would produce NaN or Infinity")
             }
-            let sum = FixedPointDecimal.sum(text, try arguments[2], fallback: old + step)
+            let sum = FixedPointDecimal.sum(text, try arguments.copy(2), fallback: old + step)
             try hash.set([CollectionElement(name, sum, expiry: field?.expiry)])
             return .bytes(sum)
         },
@@ -210,7 +212,9 @@ extension AtomicCommand {
         defer { hash.store(in: &value) }
         let all = arguments.all
         return try hash.set(
-            stride(from: 1, to: all.count, by: 2).map { CollectionElement(all[$0], all[$0 + 1]) })
+            stride(from: 1, to: all.count, by: 2).map {
+                CollectionElement(Array(all[$0]), Array(all[$0 + 1]))
+            })
     }
 
     /// Calls `change` with the expiry of each named field, and returns its results. That of a field

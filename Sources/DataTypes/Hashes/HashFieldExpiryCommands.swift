@@ -95,7 +95,7 @@ extension AtomicCommand {
     ) throws(CommandFailure) -> [[UInt8]] {
         guard try arguments.option(start) == "FIELDS" else { throw .syntax }
         let count = try arguments.count(start + 1)
-        let rest = Array(arguments.rest(start + 2))
+        let rest = arguments.copies(from: start + 2)
         guard count > 0, count <= rest.count, count * argumentsPerField == rest.count else {
             throw CommandFailure(
                 text: "ERR The `numfields` parameter must match the number of arguments")

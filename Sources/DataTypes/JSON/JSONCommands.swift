@@ -43,11 +43,11 @@ enum JSONCommands {
         var (layout, texts, index) = (JSONExcerpt.Layout(), [[UInt8]](), 1)
         while index < arguments.count {
             switch try arguments.option(index) {
-            case "INDENT": (layout.indent, index) = (try arguments[index + 1], index + 1)
-            case "NEWLINE": (layout.newline, index) = (try arguments[index + 1], index + 1)
-            case "SPACE": (layout.space, index) = (try arguments[index + 1], index + 1)
+            case "INDENT": (layout.indent, index) = (try arguments.copy(index + 1), index + 1)
+            case "NEWLINE": (layout.newline, index) = (try arguments.copy(index + 1), index + 1)
+            case "SPACE": (layout.space, index) = (try arguments.copy(index + 1), index + 1)
             case "NOESCAPE": break
-            default: texts.append(try arguments[index])
+            default: texts.append(try arguments.copy(index))
             }
             index += 1
         }
@@ -69,8 +69,9 @@ enum JSONCommands {
 
     private static let getMany: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
-        let path = try JSONPathArgument(try arguments[arguments.count - 1], transaction.context)
-        let (keys, limit) = (arguments.rest(1).dropLast(), transaction.context.maxReplySize)
+        let path = try JSONPathArgument(
+            try arguments.copy(arguments.count - 1), transaction.context)
+        let (keys, limit) = (arguments.copies(from: 1).dropLast(), transaction.context.maxReplySize)
         try transaction.prepare(keys.map { GrepvineKey($0) })
         var (replies, size) = ([CommandReply](repeating: .null, count: keys.count), 0)
         for (index, key) in keys.enumerated() {
@@ -121,8 +122,8 @@ enum JSONCommands {
         (value, arguments, context) throws(CommandFailure) in
         let condition = arguments.count > 3 ? try arguments.option(3) : nil
         guard arguments.count <= 4, [nil, "NX", "XX"].contains(condition) else { throw .syntax }
-        let query = try JSONPathArgument(try arguments[1], context).query
-        let new = try validated(try arguments[2])
+        let query = try JSONPathArgument(try arguments.copy(1), context).query
+        let new = try validated(try arguments.copy(2))
         let found = try select(query, in: value)
         guard condition != (found.isEmpty ? "XX" : "NX") else { return .null }
         guard !found.isEmpty, !query.isRoot else { return try add(new, at: query, &value, context) }
@@ -132,8 +133,8 @@ enum JSONCommands {
 
     private static let merge: AtomicCommand.Handler = {
         (value, arguments, context) throws(CommandFailure) in
-        let query = try JSONPathArgument(try arguments[1], context).query
-        let (text, found) = (try arguments[2], try select(query, in: value))
+        let query = try JSONPathArgument(try arguments.copy(1), context).query
+        let (text, found) = (try arguments.copy(2), try select(query, in: value))
         let patch: JSONEditor.Edit
         do throws(SchemaViolation) { patch = .merge(try MergePatch(text)) } catch {
             throw CommandFailure(error)
@@ -149,7 +150,8 @@ enum JSONCommands {
     private static let delete: AtomicCommand.Handler = {
         (value, arguments, context) throws(CommandFailure) in
         guard arguments.count <= 2 else { throw .wrongArity }
-        let path = try JSONPathArgument(arguments.rest(1).first ?? JSONPathArgument.root, context)
+        let path = try JSONPathArgument(
+            arguments.copies(from: 1).first ?? JSONPathArgument.root, context)
         let found = try select(path.query, in: value)
         guard path.query.isRoot else {
             return .count(try edit(&value, found.map { ($0.startIndex, .remove) }, context))
@@ -160,8 +162,8 @@ enum JSONCommands {
 
     private static let increment: AtomicCommand.Handler = {
         (value, arguments, context) throws(CommandFailure) in
-        let path = try JSONPathArgument(try arguments[1], context)
-        let operand = try validated(try arguments[2]).filter { $0 > UInt8(ascii: " ") }
+        let path = try JSONPathArgument(try arguments.copy(1), context)
+        let operand = try validated(try arguments.copy(2)).filter { $0 > UInt8(ascii: " ") }
         guard let step = JSONSummand(operand[...]) else {
             throw CommandFailure(text: "ERR bad input number")
         }

@@ -13,12 +13,12 @@ extension AtomicCommand {
     /// Whether the command, which gave this reply, has deleted its key or would have deleted it.
     package func isDelete(replying reply: CommandReply) -> Bool {
         guard isBatch else { return definition?.traits.contains(.deletesKey) == true }
-        return reply != .null && batchedCommands?.contains { $0.isDelete(replying: .ok) } == true
+        return reply != .null && parts.contains { $0.isDelete(replying: .ok) }
     }
 
     /// Whether the command, which gave this reply, must be written even if it changed no value.
     package func isFill(replying reply: CommandReply) -> Bool {
-        (name == ComputeCommand.fillName || name == ComputeCommand.invalidateTagName)
+        (id == ComputeCommand.fillID || id == ComputeCommand.invalidateTagID)
             && reply == .ok
     }
 

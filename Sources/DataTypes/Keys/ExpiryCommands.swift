@@ -5,10 +5,11 @@ package enum ExpiryArgument {
     /// Returns the expiry time for a number of seconds or milliseconds. Throws if the number is
     /// below `minimum` or the time overflows.
     package static func time(
-        _ unit: String, _ number: Int64, _ now: GrepvineTime, command: String, minimum: Int64 = 1
+        _ unit: String, _ number: Int64, _ now: GrepvineTime, command: @autoclosure () -> String,
+        minimum: Int64 = 1
     ) throws(CommandFailure) -> GrepvineTime {
         guard number >= minimum, let time = time(unit, number, now) else {
-            throw CommandFailure(text: "ERR invalid expire time in '\(command)' command")
+            throw CommandFailure(text: "ERR invalid expire time in '\(command())' command")
         }
         return time
     }

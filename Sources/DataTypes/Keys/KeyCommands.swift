@@ -11,7 +11,7 @@ extension TransactionContext {
             try arguments.requirePairs()
             var isFree = true
             for index in stride(from: 1, to: arguments.count, by: 2) {
-                if try transaction.stored(try arguments[index]) != nil { isFree = false }
+                if try transaction.stored(try arguments.copy(index)) != nil { isFree = false }
             }
             if isFree { try setAll(&transaction, arguments) }
             return .flag(isFree)
@@ -30,8 +30,8 @@ extension TransactionContext {
             access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            guard try transaction.stored(try arguments[1]) != nil else { throw noSuchKey }
-            guard try transaction.stored(try arguments[2]) == nil else { return .flag(false) }
+            guard try transaction.stored(try arguments.copy(1)) != nil else { throw noSuchKey }
+            guard try transaction.stored(try arguments.copy(2)) == nil else { return .flag(false) }
             try move(&transaction, arguments)
             return .flag(true)
         },
@@ -40,7 +40,7 @@ extension TransactionContext {
             access: (.read, .write), reach: .databaseOption
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            var target = try arguments[2]
+            var target = try arguments.copy(2)
             var isReplacing = false
             var position = 3
             while position < arguments.count {
@@ -48,20 +48,21 @@ extension TransactionContext {
                 case "REPLACE": isReplacing = true
                 case "DB":
                     position += 1
-                    target = try key(target, movedTo: try arguments[position])
+                    target = try key(target, movedTo: try arguments.copy(position))
                 default: throw .syntax
                 }
                 position += 1
             }
-            return .flag(try copy(&transaction, from: try arguments[1], to: target, isReplacing))
+            return .flag(
+                try copy(&transaction, from: try arguments.copy(1), to: target, isReplacing))
         },
         .multiKey(
             "move", 3, (1, 1, 1), "generic", "Moves a key to another database.", traits: .fast,
             reach: .targetDatabase
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            let source = try arguments[1]
-            let target = try key(source, movedTo: try arguments[2])
+            let source = try arguments.copy(1)
+            let target = try key(source, movedTo: try arguments.copy(2))
             guard try copy(&transaction, from: source, to: target, false) else {
                 return .flag(false)
             }
@@ -100,9 +101,9 @@ extension TransactionContext {
     private static func move(_ transaction: inout TransactionContext, _ arguments: CommandArguments)
         throws(CommandFailure)
     {
-        let value = try transaction.value(of: try arguments[1])
+        let value = try transaction.value(of: try arguments.copy(1))
         guard value != nil else { throw noSuchKey }
-        try transaction.set(try arguments[1], to: nil)
-        try transaction.set(try arguments[2], to: value, isCopy: true)
+        try transaction.set(try arguments.copy(1), to: nil)
+        try transaction.set(try arguments.copy(2), to: value, isCopy: true)
     }
 }

@@ -4,7 +4,7 @@ package import GrepvineDistCore
 /// level, takes any content type, and writes even if the value stays the same.
 package struct Mutation {
     package enum Change: Equatable {
-        case set([UInt8], GrepvineContentType)
+        case set(ArraySlice<UInt8>, GrepvineContentType)
         case delete
         case expire
     }
@@ -20,7 +20,10 @@ package struct Mutation {
     }
 
     // No command table has these names, so neither a script nor a batch can run them.
-    static let (setName, deleteName, expireName) = (".set", ".delete", ".expire")
+    fileprivate static let (setName, deleteName, expireName) = (".set", ".delete", ".expire")
+    fileprivate static let ids = (
+        set: CommandID(setName), delete: CommandID(deleteName), expire: CommandID(expireName)
+    )
 
     package let change: Change
     package let expiration: GrepvineExpiration
@@ -46,7 +49,7 @@ package struct Mutation {
         var effect: Effect = value == nil ? [] : .existed
         switch change {
         case .set(let bytes, let type):
-            (value, effect) = (StoredValue(bytes, type, expiry: expiry), .existed)
+            (value, effect) = (StoredValue(Array(bytes), type, expiry: expiry), .existed)
         case .delete: value = nil
         case .expire:
             guard value != nil, expiry != nil || value?.expiry != nil else { return effect }
@@ -69,7 +72,7 @@ extension AtomicCommand {
     private static let delete = Self(encoding: Mutation(.delete, level: .quorum))
 
     private init(encoding mutation: Mutation) {
-        let (name, value, type): (String, [UInt8], GrepvineContentType) =
+        let (name, value, type): (String, ArraySlice<UInt8>, GrepvineContentType) =
             switch mutation.change {
             case .set(let value, let type): (Mutation.setName, value, type)
             case .delete: (Mutation.deleteName, [], .bytes)
@@ -87,29 +90,33 @@ extension AtomicCommand {
         header.write(type.rawValue)
         header.write(kind)
         header.write(UInt64(bitPattern: milliseconds))
-        self.init([Array(name.utf8), header.bytes, value])
+        var buffer = CommandBuffer(count: 3, size: name.utf8.count + 11 + value.count)
+        buffer.append(ArraySlice(name.utf8))
+        buffer.append(header.bytes[...])
+        buffer.append(value)
+        self.init(buffer.last)
     }
 
     /// The mutation that this command encodes, if any.
     package var mutation: Mutation? {
-        guard arguments.count == 3, arguments[1].count == 11 else { return nil }
+        let ids = Mutation.ids
+        guard id == ids.set || id == ids.delete || id == ids.expire, arguments.count == 3,
+            arguments[1].count == 11
+        else { return nil }
         let header = arguments[1]
-        let change: Mutation.Change
-        switch name {
-        case Mutation.setName: change = .set(arguments[2], GrepvineContentType(rawValue: header[1]))
-        case Mutation.deleteName: change = .delete
-        case Mutation.expireName: change = .expire
-        default: return nil
-        }
-        let milliseconds = header[3...].reversed().reduce(Int64(0)) { $0 << 8 | Int64($1) }
+        let start = header.startIndex
+        let type = GrepvineContentType(rawValue: header[start + 1])
+        let change: Mutation.Change =
+            id == ids.set ? .set(arguments[2], type) : id == ids.delete ? .delete : .expire
+        let milliseconds = header.suffix(8).reversed().reduce(Int64(0)) { $0 << 8 | Int64($1) }
         let expiration: GrepvineExpiration =
-            switch header[2] {
+            switch header[start + 2] {
             case 0: .never
             case 1: .keep
             case 2: .at(GrepvineTime(milliseconds: milliseconds))
             default: .after(.milliseconds(milliseconds))
             }
-        return Mutation(change, expiration, level: header[0] == 1 ? .all : .quorum)
+        return Mutation(change, expiration, level: header[start] == 1 ? .all : .quorum)
     }
 
     /// The level at which the command's result is written: QUORUM or ALL.

@@ -23,7 +23,7 @@ extension TransactionContext {
                         "    Always returns 1.",
                     ].map { .status($0) })
             }
-            let value = try transaction.stored(try arguments[2])
+            let value = try transaction.stored(try arguments.copy(2))
             switch subcommand {
             case "ENCODING": return value.map { .text($0.encoding) } ?? .null
             case "REFCOUNT": return value == nil ? .null : .integer(1)
@@ -42,7 +42,7 @@ extension TransactionContext {
             guard try arguments.option(1) == "USAGE" else {
                 throw CommandFailure(text: "ERR only MEMORY USAGE is supported; see INFO memory")
             }
-            let key = try arguments[2]
+            let key = try arguments.copy(2)
             return try transaction.stored(key).map {
                 .count($0.totalSize + key.count + Self.recordOverhead)
             } ?? .null

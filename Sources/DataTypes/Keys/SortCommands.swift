@@ -40,13 +40,13 @@ extension TransactionContext {
                 case "ALPHA": isAlphabetic = true
                 case "BY":
                     index += 1
-                    by = try arguments[index]
+                    by = try arguments.copy(index)
                 case "GET":
                     index += 1
-                    gets.append(try arguments[index])
+                    gets.append(try arguments.copy(index))
                 case "STORE":
                     index += 1
-                    target = try arguments[index]
+                    target = try arguments.copy(index)
                 case "LIMIT":
                     limit = (try arguments.count(index + 1), try arguments.count(index + 2))
                     index += 2
@@ -60,8 +60,8 @@ extension TransactionContext {
     private static let sort: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let options = try SortOptions(arguments)
-        try transaction.prepare(inputs: [try arguments[1]])
-        let value = try transaction.value(of: try arguments[1])
+        try transaction.prepare(inputs: [try arguments.copy(1)])
+        let value = try transaction.value(of: try arguments.copy(1))
         var elements: [[UInt8]]
         switch value?.contentType {
         case nil: elements = []

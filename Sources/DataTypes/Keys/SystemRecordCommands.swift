@@ -23,8 +23,7 @@ extension AtomicCommand {
     }
 
     package var isForSystemRecord: Bool {
-        name == Self.systemReadName || name == Self.systemWriteName
-            || name == Self.reservedSystemWriteName
+        Self.systemCommands.contains { $0.id == id }
     }
 
     static let systemCommands: [CommandDefinition] = [
@@ -49,7 +48,8 @@ extension AtomicCommand {
         guard holds else { return .null }
         let ttl = try arguments[2].isEmpty ? nil : Duration.milliseconds(try arguments.integer(2))
         let expiry = ttl.map { context.now + $0 }
-        value = arguments.count > 3 ? StoredValue(try arguments[3], .system, expiry: expiry) : nil
+        value =
+            arguments.count > 3 ? StoredValue(try arguments.copy(3), .system, expiry: expiry) : nil
         return .ok
     }
 }

@@ -51,7 +51,7 @@ extension AtomicCommand {
             guard let index = resolveIndex(try arguments.count(1), of: list.count) else {
                 throw CommandFailure(text: "ERR index out of range")
             }
-            try list.replace(at: index, with: arguments[2])
+            try list.replace(at: index, with: arguments.copy(2))
             return .ok
         },
         .writes(
@@ -64,9 +64,10 @@ extension AtomicCommand {
             guard value != nil else { return .count(0) }
             var list = try ListValue(taking: &value, context)
             defer { list.store(in: &value) }
-            guard let pivot = try list.matches(of: arguments[2], fromHead: true, limit: 1).first
+            guard
+                let pivot = try list.matches(of: arguments.copy(2), fromHead: true, limit: 1).first
             else { return .integer(-1) }
-            try list.insert(arguments[3], beside: pivot, after: side == "AFTER")
+            try list.insert(arguments.copy(3), beside: pivot, after: side == "AFTER")
             return .count(list.count)
         },
         .writes(
@@ -78,7 +79,7 @@ extension AtomicCommand {
             defer { list.store(in: &value) }
             let count = try arguments.count(1)
             let matches = try list.matches(
-                of: arguments[2], fromHead: count >= 0,
+                of: arguments.copy(2), fromHead: count >= 0,
                 limit: count == 0 ? .max : Int(clamping: count.magnitude))
             try list.remove(matches)
             return .count(matches.count)
@@ -113,7 +114,7 @@ extension AtomicCommand {
             guard creates || value != nil else { return .count(0) }
             var list = try ListValue(taking: &value, context)
             defer { list.store(in: &value) }
-            try list.push(arguments.rest(1), atHead: atHead)
+            try list.push(arguments.copies(from: 1), atHead: atHead)
             return .count(list.count)
         }
     }
@@ -155,7 +156,7 @@ extension AtomicCommand {
         }
         let skipped = min(abs(rank) - 1, list.count)
         let matches = try list.matches(
-            of: arguments[1], fromHead: rank > 0,
+            of: arguments.copy(1), fromHead: rank > 0,
             limit: skipped + min(count == 0 ? .max : count ?? 1, list.count),
             maxLength: maxLength > 0 ? maxLength : .max)
         let positions = matches.dropFirst(skipped).map { CommandReply.count($0.index) }

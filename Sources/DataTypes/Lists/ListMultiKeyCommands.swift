@@ -43,7 +43,7 @@ extension TransactionContext {
             name, -3, (1, -2, 1), group, summary, blocking: .lastArgument,
             traits: traits.union(.removes)
         ) { (transaction, arguments) throws(CommandFailure) in
-            for key in arguments.rest(1).dropLast() {
+            for key in arguments.copies(from: 1).dropLast() {
                 let reply = transaction.perform([Array(popCommand.utf8), key])
                 switch reply {
                 case .null, .array([]): continue
@@ -62,7 +62,7 @@ extension TransactionContext {
                 takesSides
                 ? [try arguments.option(3), try arguments.option(4)] : ["RIGHT", "LEFT"]
             guard sides.allSatisfy({ $0 == "LEFT" || $0 == "RIGHT" }) else { throw .syntax }
-            let (source, target) = (try arguments[1], try arguments[2])
+            let (source, target) = (try arguments.copy(1), try arguments.copy(2))
             let pop = sides[0] == "LEFT" ? "lpop" : "rpop"
             let push = sides[1] == "LEFT" ? "lpush" : "rpush"
             // Check that both keys are lists before modifying either.

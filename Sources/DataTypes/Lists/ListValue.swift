@@ -102,7 +102,7 @@ struct ListValue: Sendable {
     // MARK: Changes
 
     /// Adds elements at one end, one after another.
-    mutating func push(_ elements: ArraySlice<[UInt8]>, atHead: Bool) throws(CommandFailure) {
+    mutating func push(_ elements: [[UInt8]], atHead: Bool) throws(CommandFailure) {
         var lines: [UInt8] = []
         lines.reserveCapacity(elements.reduce(0) { $0 + $1.count + 1 })
         for step in 0..<elements.count {

@@ -53,7 +53,7 @@ extension AtomicCommand {
             throw CommandFailure(text: "BUSYKEY Target key name already exists.")
         }
         var restored: StoredValue?
-        let payload = try arguments[2]
+        let payload = try arguments.copy(2)
         do throws(RedisDump.DecodingError) {
             restored = try RedisDump.decode(payload, maxSize: maxRestoredSize)
         } catch {

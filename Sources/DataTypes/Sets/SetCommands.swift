@@ -10,7 +10,7 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var set = try TableValue(taking: &value, .set, context)
             defer { set.store(in: &value) }
-            return .count(try set.set(arguments.rest(1).map { CollectionElement($0) }))
+            return .count(try set.set(arguments.rest(1).map { CollectionElement(Array($0)) }))
         },
         .writes(
             "srem", -3, "set", "Removes members from a set.", traits: [.fast, .removes],
@@ -29,14 +29,15 @@ extension AtomicCommand {
             access: []
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            .flag(try TableValue(value, .set, context).element(arguments[1]) != nil)
+            .flag(try TableValue(value, .set, context).element(arguments.copy(1)) != nil)
         },
         .reads(
             "smismember", -3, "set", "Checks whether each of several values is a member of a set.",
             traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let found = try TableValue(value, .set, context).elements(named: arguments.rest(1))
+            let found = try TableValue(value, .set, context).elements(
+                named: arguments.copies(from: 1))
             return .array(found.map { .flag($0 != nil) })
         },
         .writes(
@@ -73,7 +74,7 @@ extension AtomicCommand {
         { (value, arguments, context) throws(CommandFailure) in
             var table = try TableValue(taking: &value, type, context)
             defer { table.store(in: &value) }
-            return .count(try table.remove(arguments.rest(1)))
+            return .count(try table.remove(arguments.copies(from: 1)))
         }
     }
 }

@@ -65,13 +65,15 @@ extension TransactionContext {
                 traits: .fast, access: (.readWrite, .write)
             ) {
                 (transaction, arguments) throws(CommandFailure) in
-                let member = try arguments[3]
-                guard try transaction.kind(of: try arguments[1]) != nil else { return .integer(0) }
-                let kind = try transaction.kind(of: try arguments[2])
+                let member = try arguments.copy(3)
+                guard try transaction.kind(of: try arguments.copy(1)) != nil else {
+                    return .integer(0)
+                }
+                let kind = try transaction.kind(of: try arguments.copy(2))
                 guard kind == nil || kind == GrepvineContentType.set.kind else { throw .wrongType }
-                let reply = transaction.perform([Array("srem".utf8), try arguments[1], member])
+                let reply = transaction.perform([Array("srem".utf8), try arguments.copy(1), member])
                 guard reply == .integer(1) else { return reply }
-                try transaction.add(moved: member, to: try arguments[2], with: "sadd")
+                try transaction.add(moved: member, to: try arguments.copy(2), with: "sadd")
                 return reply
             }
         ]
@@ -88,7 +90,7 @@ extension TransactionContext {
                     name, -2, (1, -1, 1), "set", summary, write: false, traits: .returnsSelection
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
-                    let options = SetOperationOptions(arguments.rest(1), onlySets: true)
+                    let options = SetOperationOptions(arguments.copies(from: 1), onlySets: true)
                     return .set(
                         try transaction.combine(operation, options).map { .bytes($0.member) })
                 },
@@ -97,11 +99,12 @@ extension TransactionContext {
                     access: (.write, .read)
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
-                    let options = SetOperationOptions(arguments.rest(2), onlySets: true)
+                    let options = SetOperationOptions(arguments.copies(from: 2), onlySets: true)
                     let members = try transaction.combine(operation, options).map {
                         CollectionElement($0.member)
                     }
-                    try transaction.set(try arguments[1], to: StoredValue(elements: members, .set))
+                    try transaction.set(
+                        try arguments.copy(1), to: StoredValue(elements: members, .set))
                     return .count(members.count)
                 },
             ]

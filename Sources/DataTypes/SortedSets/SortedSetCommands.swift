@@ -26,7 +26,7 @@ struct ScoredMember: Equatable, Sendable {
     static func score(ofLine line: ArraySlice<UInt8>) -> Double {
         guard let tab = line.lastIndex(of: CollectionTextCodec.tab) else { return 1 }
         let text = line[(tab + 1)...]
-        return Double(digits: text) ?? AtomicCommand.parseDouble(Array(text)) ?? 0
+        return AtomicCommand.parseDouble(text) ?? 0
     }
 
     /// Returns whether this member comes after the one on a line, which has no line feed.
@@ -71,14 +71,16 @@ enum MemberRange {
                 Self.bound(score: arguments[high], isUpper: true))
         case .name:
             self = try .between(
-                Self.bound(name: arguments[low], isUpper: false),
-                Self.bound(name: arguments[high], isUpper: true))
+                Self.bound(name: arguments.copy(low), isUpper: false),
+                Self.bound(name: arguments.copy(high), isUpper: true))
         }
     }
 
-    private static func bound(score text: [UInt8], isUpper: Bool) throws(CommandFailure) -> Bound {
+    private static func bound(score text: ArraySlice<UInt8>, isUpper: Bool) throws(CommandFailure)
+        -> Bound
+    {
         let isOpen = text.first == UInt8(ascii: "(")
-        guard let limit = AtomicCommand.parseDouble(isOpen ? Array(text.dropFirst()) : text) else {
+        guard let limit = AtomicCommand.parseDouble(isOpen ? text.dropFirst() : text) else {
             throw CommandFailure(text: "ERR min or max is not a float")
         }
         return { line in
@@ -147,7 +149,9 @@ extension AtomicCommand {
             "zscore", 3, "sortedset", "Returns the score of a sorted set member.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            try TableValue(value, .sortedSet, context).score(of: arguments[1]).map { .double($0) }
+            try TableValue(value, .sortedSet, context).score(of: arguments.copy(1)).map {
+                .double($0)
+            }
                 ?? .null
         },
         .reads(
@@ -156,7 +160,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let found = try TableValue(value, .sortedSet, context).elements(
-                named: arguments.rest(1))
+                named: arguments.copies(from: 1))
             return .array(found.map { $0.map { .double(ScoredMember($0).score) } ?? .null })
         },
         .reads(
@@ -196,7 +200,7 @@ extension AtomicCommand {
             elements: .scan, scan(.sortedSet)),
     ]
 
-    static func parseDouble(_ text: [UInt8]) -> Double? {
+    static func parseDouble(_ text: ArraySlice<UInt8>) -> Double? {
         if let number = Double(decimal: text) { return number }
         return switch String(decoding: text, as: UTF8.self).lowercasedKeyword {
         case "inf", "+inf", "infinity", "+infinity": .infinity
@@ -204,6 +208,8 @@ extension AtomicCommand {
         default: nil
         }
     }
+
+    static func parseDouble(_ text: [UInt8]) -> Double? { parseDouble(text[...]) }
 
     /// Implements ZADD, ZINCRBY and GEOADD.
     static func setScores(
@@ -282,7 +288,7 @@ extension AtomicCommand {
             let set = try TableValue(value, .sortedSet, context)
             let withScore = arguments.count > 2
             if withScore, try arguments.option(2) != "WITHSCORE" { throw .syntax }
-            guard let member = try set.element(arguments[1]).map({ ScoredMember($0) }) else {
+            guard let member = try set.element(arguments.copy(1)).map({ ScoredMember($0) }) else {
                 return .null
             }
             let position = try set.rank(after: member.follows)

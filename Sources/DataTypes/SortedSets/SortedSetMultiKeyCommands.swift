@@ -34,7 +34,7 @@ extension TransactionContext {
                     let options = try SetOperationOptions(arguments, countAt: 2)
                     guard !options.withScores else { throw .syntax }
                     let members = try transaction.combine(operation, options)
-                    try transaction.set(try arguments[1], to: StoredValue(members: members))
+                    try transaction.set(try arguments.copy(1), to: StoredValue(members: members))
                     return .count(members.count)
                 },
             ]
@@ -49,13 +49,14 @@ extension TransactionContext {
                 "Stores a range of members of a sorted set in a key.", access: (.write, .read)
             ) {
                 (transaction, arguments) throws(CommandFailure) in
-                let query = try RangeQuery(CommandArguments([arguments[0]] + arguments.rest(3)))
-                let set = try transaction.table(arguments[2], .sortedSet)
+                let query = try RangeQuery(
+                    CommandArguments(arguments.all.droppingKey().droppingKey()))
+                let set = try transaction.table(arguments.copy(2), .sortedSet)
                 let ranks = try query.ranks(in: set)
                 try transaction.countInputs(ranks.count)
                 let members = try set.elements(ranks)
                 try transaction.set(
-                    try arguments[1], to: StoredValue(elements: members, .sortedSet))
+                    try arguments.copy(1), to: StoredValue(elements: members, .sortedSet))
                 return .count(members.count)
             },
             multiPop("lmpop", "list", at: 1, "Pops elements from the first non-empty list."),
@@ -81,7 +82,7 @@ extension TransactionContext {
                 text: "ERR at least 1 input key is needed for '\(arguments.name)' command")
         }
         guard count < arguments.count - position else { throw .syntax }
-        return try arguments.slice(position + 1, count: count)
+        return arguments.rest(position + 1).prefix(count).map { Array($0) }
     }
 
     /// Defines ZINTERCARD or SINTERCARD, which take `NUMKEYS KEY… [LIMIT N]`.
@@ -135,7 +136,7 @@ extension TransactionContext {
                 else {
                     throw .syntax
                 }
-                count = try arguments[index + 2]
+                count = try arguments.copy(index + 2)
                 guard Int64(decimal: count) ?? 0 > 0 else {
                     throw CommandFailure(text: "ERR count should be greater than 0")
                 }

@@ -16,10 +16,10 @@ struct ZAddArguments {
     }
 
     /// - Parameter isIncrement: Whether the command is ZINCRBY, which has no options.
-    init(_ arguments: [[UInt8]], isIncrement: Bool = false) throws(CommandFailure) {
+    init(_ arguments: ArgumentVector, isIncrement: Bool = false) throws(CommandFailure) {
         let parser = CommandArguments(arguments)
         var index = 1
-        while !isIncrement, index < arguments.count, Double(digits: arguments[index][...]) == nil {
+        while !isIncrement, index < arguments.count, Double(digits: arguments[index]) == nil {
             let option = try parser.option(index)
             guard ["NX", "XX", "GT", "LT", "CH", "INCR"].contains(option) else { break }
             options.insert(option)
@@ -39,7 +39,7 @@ struct ZAddArguments {
         }
         for index in stride(from: index, to: arguments.count, by: 2) {
             guard let score = AtomicCommand.parseDouble(arguments[index]) else { throw .notFloat }
-            pairs.append(ScoredMember(member: arguments[index + 1], score: score))
+            pairs.append(ScoredMember(member: Array(arguments[index + 1]), score: score))
         }
     }
 

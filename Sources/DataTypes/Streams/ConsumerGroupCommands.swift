@@ -10,8 +10,8 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
-            let name = try arguments[1]
-            let acknowledged = try arguments.rest(2).map(entryID)
+            let name = try arguments.copy(1)
+            let acknowledged = try arguments.copies(from: 2).map(entryID)
             guard let position = stream.groups.firstIndex(where: { $0.name == name }) else {
                 return .count(0)
             }
@@ -47,7 +47,7 @@ extension AtomicCommand {
     /// Implements `XPENDING key GROUP [[IDLE MILLISECONDS] START END COUNT [CONSUMER]]`.
     private static let pending: Handler = { (value, arguments, context) throws(CommandFailure) in
         let stream = try StreamValue(value)
-        let position = try groupIndex(arguments[1], of: stream, arguments.name)
+        let position = try groupIndex(arguments.copy(1), of: stream, arguments.name)
         guard arguments.count > 2 else { return try summary(ofGroup: position, in: stream) }
         var index = 2
         var idle: Int64 = 0
@@ -55,9 +55,9 @@ extension AtomicCommand {
             idle = try arguments.integer(index + 1)
             index += 2
         }
-        let range = try StreamIDRange(arguments[index], arguments[index + 1])
+        let range = try StreamIDRange(arguments.copy(index), arguments.copy(index + 1))
         let limit = max(0, try arguments.count(index + 2))
-        let consumer = arguments.count > index + 3 ? try arguments[index + 3] : nil
+        let consumer = arguments.count > index + 3 ? try arguments.copy(index + 3) : nil
         guard arguments.count <= index + 4 else { throw .syntax }
         let now = context.now.milliseconds
         let found = try stream.pendingEntries(
@@ -103,12 +103,12 @@ extension AtomicCommand {
     /// ID] [FORCE] [JUSTID]`.
     private static let claim: Handler = { (value, arguments, context) throws(CommandFailure) in
         var stream = try StreamValue(value)
-        let position = try groupIndex(arguments[1], of: stream, arguments.name)
-        let (consumer, idle) = (try arguments[2], try arguments.integer(3))
+        let position = try groupIndex(arguments.copy(1), of: stream, arguments.name)
+        let (consumer, idle) = (try arguments.copy(2), try arguments.integer(3))
         let now = context.now.milliseconds
         var index = 4
         var ids: [StreamID] = []
-        while index < arguments.count, let id = StreamID(try arguments[index]) {
+        while index < arguments.count, let id = StreamID(try arguments.copy(index)) {
             ids.append(id)
             index += 1
         }
@@ -130,7 +130,7 @@ extension AtomicCommand {
             case "LASTID":
                 index += 1
                 stream.groups[position].lastDeliveredID = max(
-                    stream.groups[position].lastDeliveredID, try entryID(arguments[index]))
+                    stream.groups[position].lastDeliveredID, try entryID(arguments.copy(index)))
             default: throw invalidEntryID
             }
             index += 1
@@ -162,9 +162,9 @@ extension AtomicCommand {
     /// the stream. As in Redis, one call examines at most ten times COUNT pending entries.
     private static let autoClaim: Handler = { (value, arguments, context) throws(CommandFailure) in
         var stream = try StreamValue(value)
-        let position = try groupIndex(arguments[1], of: stream, arguments.name)
-        let (consumer, idle) = (try arguments[2], try arguments.integer(3))
-        let range = try StreamIDRange(arguments[4], Array("+".utf8))
+        let position = try groupIndex(arguments.copy(1), of: stream, arguments.name)
+        let (consumer, idle) = (try arguments.copy(2), try arguments.integer(3))
+        let range = try StreamIDRange(arguments.copy(4), Array("+".utf8))
         var (limit, isJustID) = (100, false)
         var index = 5
         while index < arguments.count {

@@ -12,7 +12,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
-            let ids = try arguments.rest(1).map(entryID)
+            let ids = try arguments.copies(from: 1).map(entryID)
             try stream.prepare(ids)
             var count = 0
             for idArgument in ids where try stream.delete(idArgument) { count += 1 }
@@ -40,7 +40,7 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             guard value != nil else { throw CommandFailure(text: "ERR no such key") }
             var stream = try StreamValue(value)
-            let id = try entryID(arguments[1])
+            let id = try entryID(arguments.copy(1))
             guard id >= (try stream.latest?.id ?? .lowest) else {
                 throw CommandFailure(
                     text: "ERR The ID specified in XSETID is smaller than the target stream top"
@@ -63,7 +63,7 @@ extension AtomicCommand {
                     }
                     stream.setAddedCount(count)
                 case "MAXDELETEDID":
-                    let deleted = try entryID(arguments[index + 1])
+                    let deleted = try entryID(arguments.copy(index + 1))
                     guard deleted <= id else {
                         throw CommandFailure(
                             text: "ERR The ID specified in XSETID is smaller than the provided"
@@ -113,8 +113,8 @@ extension AtomicCommand {
             guard value != nil else { return .null }
             index += 1
         }
-        let idArgument = try arguments[index]
-        let fields = arguments.rest(index + 1)
+        let idArgument = try arguments.copy(index)
+        let fields = arguments.copies(from: index + 1)
         guard !fields.isEmpty, fields.count % 2 == 0 else {
             throw CommandFailure(text: "ERR wrong number of arguments for 'xadd' command")
         }
@@ -197,7 +197,7 @@ extension AtomicCommand {
             if option == "MAXLEN" {
                 maxLength = try arguments.count(index)
             } else {
-                minID = try entryID(arguments[index])
+                minID = try entryID(arguments.copy(index))
             }
             guard maxLength >= 0 else {
                 throw CommandFailure(text: "ERR The MAXLEN argument must be >= 0.")
@@ -233,7 +233,8 @@ extension AtomicCommand {
 
     private static func entries(reversed: Bool) -> Handler {
         { (value, arguments, _) throws(CommandFailure) in
-            let range = try StreamIDRange(arguments[reversed ? 2 : 1], arguments[reversed ? 1 : 2])
+            let range = try StreamIDRange(
+                arguments.copy(reversed ? 2 : 1), arguments.copy(reversed ? 1 : 2))
             var limit = Int.max
             if arguments.count > 3 {
                 guard arguments.count == 5, try arguments.option(3) == "COUNT" else {

@@ -26,7 +26,8 @@ extension TransactionContext {
                 default: break
                 }
             }
-            transaction.rewrittenCommand = Array(arguments.all.dropLast(ids.count)) + ids
+            transaction.rewrittenCommand = ArgumentVector(
+                arguments.all.dropLast(ids.count).map { Array($0) } + ids)
             var replies: [CommandReply] = []
             for (key, name) in zip(options.keys, ids) {
                 let stream = try StreamValue(try transaction.parsed(key))
@@ -81,7 +82,7 @@ extension TransactionContext {
                 }
                 index += 1
             }
-            let rest = Array(arguments.rest(index + 1))
+            let rest = arguments.copies(from: index + 1)
             guard !rest.isEmpty, rest.count % 2 == 0 else {
                 throw CommandFailure(
                     text:
@@ -97,7 +98,7 @@ extension TransactionContext {
     private static let readGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         guard try arguments.option(1) == "GROUP" else { throw .syntax }
-        let (group, consumer) = (try arguments[2], try arguments[3])
+        let (group, consumer) = (try arguments.copy(2), try arguments.copy(3))
         let options = try ReadOptions(arguments, from: 4)
         try transaction.prepare(options.keys.map { GrepvineKey($0) })
         let now = transaction.context.now.milliseconds
@@ -189,7 +190,9 @@ extension TransactionContext {
 
     private static let manageGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
-        let (subcommand, key, name) = (try arguments.option(1), try arguments[2], try arguments[3])
+        let (subcommand, key, name) = (
+            try arguments.option(1), try arguments.copy(2), try arguments.copy(3)
+        )
         var value = try transaction.parsed(key)
         let createsStream = try parseGroupOptions(of: subcommand, arguments)
         guard value != nil || createsStream else {
@@ -205,8 +208,8 @@ extension TransactionContext {
         switch subcommand {
         case "CREATE":
             let last =
-                try arguments[4] == [UInt8(ascii: "$")]
-                ? stream.lastID : AtomicCommand.entryID(arguments[4])
+                try arguments.copy(4) == [UInt8(ascii: "$")]
+                ? stream.lastID : AtomicCommand.entryID(arguments.copy(4))
             guard !stream.groups.contains(where: { $0.name == name }) else {
                 throw CommandFailure(text: "BUSYGROUP Consumer Group name already exists")
             }
@@ -215,8 +218,8 @@ extension TransactionContext {
         case "SETID":
             let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
             stream.groups[position].lastDeliveredID =
-                try arguments[4] == [UInt8(ascii: "$")]
-                ? stream.lastID : AtomicCommand.entryID(arguments[4])
+                try arguments.copy(4) == [UInt8(ascii: "$")]
+                ? stream.lastID : AtomicCommand.entryID(arguments.copy(4))
             reply = .ok
         case "DESTROY":
             let before = stream.groups.count
@@ -224,7 +227,7 @@ extension TransactionContext {
             reply = .count(before - stream.groups.count)
         case "CREATECONSUMER":
             let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
-            let consumer = try arguments[4]
+            let consumer = try arguments.copy(4)
             let isNew = !stream.groups[position].consumers.contains { $0.name == consumer }
             if isNew {
                 stream.groups[position].markSeen(consumer, at: transaction.context.now.milliseconds)
@@ -232,7 +235,7 @@ extension TransactionContext {
             reply = .flag(isNew)
         case "DELCONSUMER":
             let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
-            let consumer = try arguments[4]
+            let consumer = try arguments.copy(4)
             let ids = try stream.pendingEntries(inGroup: position, of: consumer).map(\.id)
             reply = .count(try stream.updatePending(inGroup: position, removing: ids))
             stream.groups[position].consumers.removeAll { $0.name == consumer }
@@ -246,7 +249,7 @@ extension TransactionContext {
     private static let describe: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let subcommand = try arguments.option(1)
-        guard let value = try transaction.parsed(try arguments[2]) else {
+        guard let value = try transaction.parsed(try arguments.copy(2)) else {
             throw CommandFailure(text: "ERR no such key")
         }
         let stream = try StreamValue(value)
@@ -270,7 +273,7 @@ extension TransactionContext {
             return .array(groups)
         case "CONSUMERS":
             let group = stream.groups[
-                try AtomicCommand.groupIndex(arguments[3], of: stream, arguments.name)]
+                try AtomicCommand.groupIndex(arguments.copy(3), of: stream, arguments.name)]
             return .array(
                 group.consumers.map { consumer in
                     let idle = CommandReply.integer(max(0, now - consumer.seenTime))

@@ -26,7 +26,8 @@ extension TransactionContext {
                 throw CommandFailure(
                     text: "ERR If you want both the length and indexes, please just use IDX.")
             }
-            let values = try [arguments[1], arguments[2]].map { (key) throws(CommandFailure) in
+            let values = try [arguments.copy(1), arguments.copy(2)].map {
+                (key) throws(CommandFailure) in
                 try AtomicCommand.stringValue(try transaction.value(of: key))?.bytes ?? []
             }
             return try LongestCommonSubsequence(values[0], values[1]).reply(options)

@@ -42,7 +42,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             guard value == nil else { return .flag(false) }
-            value = StoredValue(try arguments[1])
+            value = StoredValue(try arguments.copy(1))
             return .flag(true)
         },
         .writes(
@@ -58,7 +58,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let old = reply(try stringValue(value))
-            value = StoredValue(try arguments[1])
+            value = StoredValue(try arguments.copy(1))
             return old
         },
         .writes(
@@ -82,7 +82,8 @@ extension AtomicCommand {
             traits: [.fast, .removes], access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
-            guard let stored = try stringValue(value), stored.bytes == (try arguments[1]) else {
+            guard let stored = try stringValue(value), stored.bytes[...] == (try arguments[1])
+            else {
                 return .flag(false)
             }
             value = nil
@@ -152,7 +153,7 @@ extension AtomicCommand {
         { (value, arguments, context) throws(CommandFailure) in
             let expiry = try ExpiryArgument.time(
                 unit, try arguments.integer(1), context.now, command: arguments.name)
-            value = StoredValue(try arguments[2], expiry: expiry)
+            value = StoredValue(try arguments.copy(2), expiry: expiry)
             return .ok
         }
     }
@@ -161,7 +162,7 @@ extension AtomicCommand {
     /// TIME]`. The Swift client's `update` adds `KEEPTYPE`, which keeps a string's content type,
     /// and a conditional PUT over HTTP adds `CONTENTTYPE TAG`, which sets it.
     private static let set: Handler = { (value, arguments, context) throws(CommandFailure) in
-        var new = StoredValue(try arguments[1])
+        var new = StoredValue(try arguments.copy(1))
         var condition: String?
         var hasExpiry = false
         var returnsOld = false
@@ -193,7 +194,7 @@ extension AtomicCommand {
                     index += 1
                     guard index < arguments.count else { throw .syntax }
                     let expected = try arguments[index]
-                    isConditionMet = try stringValue(value)?.bytes == expected
+                    isConditionMet = try stringValue(value)?.bytes[...] == expected
                 }
             case "KEEPTTL", "EX", "PX", "EXAT", "PXAT":
                 guard !hasExpiry else { throw .syntax }
@@ -239,7 +240,7 @@ extension AtomicCommand {
         guard sum.isFinite else {
             throw CommandFailure(text: "ERR increment would produce NaN or Infinity")
         }
-        stored.bytes = FixedPointDecimal.sum(stored.bytes, try arguments[1], fallback: sum)
+        stored.bytes = FixedPointDecimal.sum(stored.bytes, try arguments.copy(1), fallback: sum)
         value = stored
         return .bytes(stored.bytes)
     }

@@ -26,43 +26,32 @@ extension AtomicCommand {
     /// Whether this is a batch in which a SET has succeeded. Like a plain write, it then gives the
     /// key a new version even if the value stays the same.
     package func overwrites(replying reply: CommandReply) -> Bool {
-        zip(batchedCommands ?? [], reply.elements).contains {
-            switch $0.definition?.route {
-            case .set, .setWithTTL: $1 == .ok
-            default: false
+        isBatch
+            && zip(parts, reply.elements).contains {
+                switch $0.definition?.route {
+                case .set, .setWithTTL: $1 == .ok
+                default: false
+                }
             }
-        }
     }
 
-    /// Runs several commands on one key atomically. The first argument is a precondition: empty for
-    /// none, `-` if the key must not exist, the expected version, or a `VersionPrecondition`. Each
-    /// command follows, preceded by its argument count. The reply is null if the condition fails.
+    /// Runs several commands on one key atomically. The reply is null if the condition fails.
     static let batchHandler: Handler = {
         (value, arguments, context) throws(CommandFailure) in
-        let condition = String(decoding: try arguments[1], as: UTF8.self)
-        if condition == "-" {
-            guard value == nil else { return .null }
-        } else if let precondition = VersionPrecondition(condition) {
-            guard precondition.holds(for: context.version, hasValue: value != nil) else {
-                return .null
+        let (batch, hasValue) = (AtomicCommand(arguments.all), value != nil)
+        guard let condition = batch.condition else { throw .syntax }
+        let holds =
+            switch condition {
+            case .always: true
+            case .isAbsent: !hasValue
+            case .hasVersion(let version): context.version?.watched(hasValue: hasValue) == version
+            case .meets(let precondition):
+                precondition.holds(for: context.version, hasValue: hasValue)
             }
-        } else if !condition.isEmpty {
-            guard let version = GrepvineVersion(condition) else { throw .syntax }
-            guard context.version?.watched(hasValue: value != nil) == version else { return .null }
-        }
-        var commands: [AtomicCommand] = []
-        var index = 2
-        while index < arguments.count {
-            let count = try arguments.integer(index)
-            guard count > 0, Int(clamping: count) < arguments.count - index else { throw .syntax }
-            let command = AtomicCommand(try arguments.slice(index + 1, count: Int(count)))
-            guard !command.isBatch else { throw .syntax }
-            commands.append(command)
-            index += 1 + Int(count)
-        }
+        guard holds else { return .null }
         var context = context
         return .array(
-            commands.map { command in
+            batch.parts.map { command in
                 // Advance the time so that each command gets a different random seed.
                 defer { context.microseconds += 1 }
                 return command.apply(to: &value, context)

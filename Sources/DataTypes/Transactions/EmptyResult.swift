@@ -6,9 +6,9 @@ package struct EmptyResult {
     /// of any of them is a reason to run the command again.
     package var keys: [(key: GrepvineKey, version: GrepvineVersion, exists: Bool)] = []
     /// The command for later runs, such as an XREAD whose `$` was resolved to an ID.
-    package var command: [[UInt8]]?
+    package var command: ArgumentVector?
 
-    package init(command: [[UInt8]]? = nil) { self.command = command }
+    package init(command: ArgumentVector? = nil) { self.command = command }
 
     /// The result as a reply. No reply of a blocking command is an array that starts with null.
     package var reply: CommandReply {
@@ -17,7 +17,8 @@ package struct EmptyResult {
                 .bytes($0.key.bytes), .text($0.version.description), .flag($0.exists),
             ])
         }
-        return .array([.null, .array(states), .array((command ?? []).map(CommandReply.bytes))])
+        let arguments = command?.map { CommandReply.bytes(Array($0)) } ?? []
+        return .array([.null, .array(states), .array(arguments)])
     }
 
     /// Returns nil for a reply that has data or is an error.
@@ -32,7 +33,7 @@ package struct EmptyResult {
             keys.append((GrepvineKey(key), version, state[2] == .flag(true)))
         }
         let arguments = parts[2].elements.compactMap(\.argument)
-        command = arguments.isEmpty ? nil : arguments
+        command = arguments.isEmpty ? nil : ArgumentVector(arguments)
     }
 }
 
@@ -42,22 +43,22 @@ extension AtomicCommand {
     private static let putBackName = "putback"
 
     /// Creates one run of a blocking command that names a single key. It never waits.
-    package init(attempting command: [[UInt8]]) {
-        self.init([Array(Self.attemptName.utf8)] + command)
+    package init(attempting command: ArgumentVector) {
+        self.init(ArgumentVector([Array(Self.attemptName.utf8)], followedBy: command[...]))
     }
 
     /// The blocking command of an attempt; nil for any other command.
     var attempted: CommandDefinition? {
-        name == Self.attemptName && arguments.count > 1 ? .named(arguments[1]) : nil
+        id == Self.blockingAttempt.id && arguments.count > 1 ? .named(CommandID(arguments[1])) : nil
     }
 
     static let blockingAttempt = CommandDefinition.hidden(attemptName, traits: .editsInPlace) {
         (value, arguments, context) throws(CommandFailure) in
-        guard CommandDefinition.named(try arguments[1])?.blocking ?? .never != .never else {
-            throw .syntax
-        }
+        guard arguments.count > 1 else { throw .wrongArity }
+        let command = ArgumentVector([], followedBy: arguments.rest(1))
+        guard command.definition?.blocking ?? .never != .never else { throw .syntax }
         var transaction = TransactionContext(sharing: value, context)
-        let reply = transaction.perform(Array(arguments.rest(1)))
+        let reply = transaction.perform(command)
         value = transaction.entries[0].value
         guard reply == .null else { return reply }
         var result = EmptyResult()
@@ -70,25 +71,26 @@ extension AtomicCommand {
     static let putBack = CommandDefinition.hidden(putBackName, traits: [.removes, .editsInPlace]) {
         (value, arguments, context) throws(CommandFailure) in
         var transaction = TransactionContext(sharing: value, context)
-        let reply = transaction.perform([try arguments[1], context.key] + arguments.rest(2))
+        let head = [try arguments.copy(1), context.key]
+        let reply = transaction.perform(ArgumentVector(head, followedBy: arguments.rest(2)))
         value = transaction.entries[0].value
         return reply
     }
 
     /// Returns the command that puts back what a blocking pop has taken, with its key. Nil for
     /// BLMOVE and XREADGROUP, whose elements stay in another list or in the pending entries.
-    package static func undoing(_ command: [[UInt8]], reply: CommandReply) -> (
+    package static func undoing(_ command: ArgumentVector, reply: CommandReply) -> (
         GrepvineKey, AtomicCommand
     )? {
         guard case .array(let parts) = reply, parts.count > 1, let key = parts[0].argument,
-            let definition = CommandDefinition.named(command[0])
+            let definition = command.definition
         else { return nil }
         func strings(in reply: CommandReply) -> [[UInt8]] {
             reply.argument.map { [$0] } ?? reply.elements.flatMap(strings)
         }
         // Reversed, the elements get their old order, and each score precedes its member.
         let taken = parts.dropFirst().flatMap(strings).reversed()
-        let keys = TransactionContext.keyPositions(of: command)
+        let keys = command.keyPositions
         let side = definition.blocking == .firstArgument ? command[(keys.last ?? 0) + 1] : []
         let isLeft = definition.name == "blpop" || side.map { $0 | 0x20 } == Array("left".utf8)
         let push = definition.group == "sortedset" ? ["zadd", "nx"] : [isLeft ? "lpush" : "rpush"]

@@ -4,13 +4,16 @@ package import GrepvineDistCore
 package struct Transaction: Hashable, Sendable {
     package enum Body: Hashable, Sendable {
         /// The commands of a MULTI/EXEC block, each with its name and arguments.
-        case commands([[[UInt8]]])
+        case commands([ArgumentVector])
         /// A single command, whose reply is not wrapped in an array.
-        case command([[UInt8]])
-        case script([UInt8], keys: [[UInt8]], arguments: [[UInt8]])
+        case command(ArgumentVector)
+        /// The text of a script, and its `KEYS` and `ARGV` in a valid EVAL or EVALSHA.
+        case script([UInt8], call: ArgumentVector)
     }
 
     package private(set) var body: Body
+    /// The scripts that the EVALSHA commands of a block name, by their digests as sent.
+    package var scripts: [ArraySlice<UInt8>: [UInt8]] = [:]
     /// The versions that WATCH returned. The transaction does not run if a key has changed since.
     package var watched: [GrepvineKey: GrepvineVersion] = [:]
     /// The keys that have been listed for the transaction so far, as for KEYS or FLUSHDB.
@@ -41,7 +44,18 @@ package struct Transaction: Hashable, Sendable {
     package init(_ body: Body) { self.body = body }
 
     /// Replaces the command for later retries, such as an XREAD whose `$` was resolved to an ID.
-    package mutating func rewrite(_ command: [[UInt8]]?) {
+    package mutating func rewrite(_ command: ArgumentVector?) {
         if let command, case .command = body { body = .command(command) }
+    }
+}
+
+extension ArgumentVector {
+    /// The `KEYS` and `ARGV` of a call of a script. Nil for any other command, and if the number of
+    /// keys is invalid.
+    package var scriptInputs: (keys: Slice<Self>, arguments: Slice<Self>)? {
+        guard count > 2, definition?.isScript == true, let keys = Int64(decimal: self[2]),
+            (0...Int64(count - 3)).contains(keys)
+        else { return nil }
+        return (self[3..<3 + Int(keys)], self[(3 + Int(keys))...])
     }
 }

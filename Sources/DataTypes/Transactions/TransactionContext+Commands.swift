@@ -7,22 +7,16 @@ extension TransactionContext {
         CommandReply
 
     /// Looks up a command. Throws if a transaction cannot contain it, or its arity is wrong.
-    static func definition(of command: [[UInt8]]) throws(CommandFailure) -> CommandDefinition {
-        guard let definition = CommandDefinition.named(command[0]), definition.runsInTransaction
-        else {
-            let name = String(decoding: command[0], as: UTF8.self).lowercasedKeyword
-            throw CommandFailure(text: "ERR '\(name)' is not allowed in a transaction or script")
+    static func definition(of command: ArgumentVector) throws(CommandFailure) -> CommandDefinition {
+        guard let definition = command.definition, definition.runsInTransaction else {
+            throw CommandFailure(
+                text: "ERR '\(command.name)' is not allowed in a transaction or script")
         }
         guard definition.accepts(arguments: command.count) else {
             throw CommandFailure(
                 text: "ERR wrong number of arguments for '\(definition.name)' command")
         }
         return definition
-    }
-
-    /// Returns the positions of the keys among a command's arguments.
-    package static func keyPositions(of command: [[UInt8]]) -> [Int] {
-        CommandDefinition.named(command[0])?.keys.all(in: command.count) { command[$0] } ?? []
     }
 
     /// Maximum length of a Pub/Sub channel name, in bytes. Longer names cannot be sent between
@@ -39,15 +33,14 @@ extension TransactionContext {
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) {
         try arguments.requirePairs()
-        let keys = arguments.rest(1).enumerated().filter { $0.offset.isMultiple(of: 2) }
-        try transaction.prepare(keys.map { GrepvineKey($0.element) })
-        for index in stride(from: 1, to: arguments.count, by: 2) {
-            try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
+        let all = arguments.all
+        let keys = stride(from: 1, to: all.count, by: 2).map { GrepvineKey(Array(all[$0])) }
+        try transaction.prepare(keys)
+        for (index, key) in keys.enumerated() {
+            try transaction.set(key.bytes, to: StoredValue(try arguments.copy(2 * index + 2)))
         }
         // Mark the keys as overwritten only after the command has succeeded for all of them.
-        for index in stride(from: 1, to: arguments.count, by: 2) {
-            try transaction.markOverwritten(arguments[index])
-        }
+        for key in keys { try transaction.markOverwritten(key.bytes) }
     }
 }
 
@@ -89,9 +82,10 @@ extension CommandDefinition {
         write: false, traits: [.fast, .returnsValue]
     ) {
         (transaction, arguments) throws(CommandFailure) in
-        try transaction.prepare(arguments.rest(1).map { GrepvineKey($0) })
+        let keys = arguments.copies(from: 1)
+        try transaction.prepare(keys.map { GrepvineKey($0) })
         var replies: [CommandReply] = []
-        for key in arguments.rest(1) {
+        for key in keys {
             let value = try transaction.stored(key)
             replies.append(
                 value?.contentType.isCollection == true ? .null : AtomicCommand.reply(value))
@@ -113,7 +107,7 @@ extension CommandDefinition {
         write: false, traits: .dangerous, reach: .listing
     ) {
         (transaction, arguments) throws(CommandFailure) in
-        let names = try transaction.visibleKeys(matching: try arguments[1], to: arguments.name)
+        let names = try transaction.visibleKeys(matching: try arguments.copy(1), to: arguments.name)
         return .array(names.map { .bytes(transaction.name(of: $0)) })
     }
 
@@ -162,13 +156,13 @@ extension CommandDefinition {
         traits: [.fast, .publishes], reach: .channel
     ) {
         (transaction, arguments) throws(CommandFailure) in
-        let channel = try arguments[1]
+        let channel = try arguments.copy(1)
         guard channel.count <= TransactionContext.maxChannelLength else {
             throw CommandFailure(
                 text: "ERR channel name is \(channel.count) bytes, the limit is"
                     + " \(TransactionContext.maxChannelLength)")
         }
-        let (payload, limit) = (try arguments[2], transaction.context.maxValueSize)
+        let (payload, limit) = (try arguments.copy(2), transaction.context.maxValueSize)
         guard payload.count <= limit else {
             throw CommandFailure(
                 text: "ERR message is \(payload.count) bytes, the limit is \(limit)")
@@ -183,13 +177,13 @@ extension CommandDefinition {
         traits: [.fast, .allowedWhileSubscribed]
     ) {
         (_, arguments) throws(CommandFailure) in
-        arguments.count > 1 ? .bytes(try arguments[1]) : .status("PONG")
+        arguments.count > 1 ? .bytes(try arguments.copy(1)) : .status("PONG")
     }
 
     package static let echo = multiKey(
         "echo", 2, (0, 0, 0), "connection", "Returns the given string.", write: false, traits: .fast
     ) {
-        (_, arguments) throws(CommandFailure) in .bytes(try arguments[1])
+        (_, arguments) throws(CommandFailure) in .bytes(try arguments.copy(1))
     }
 
     private static func script(_ name: String, _ summary: String, byHash: Bool, write: Bool)
@@ -206,7 +200,7 @@ extension CommandDefinition {
     private static func scanPage(
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
-        guard let start = NameHashSortKey(cursor: try arguments[1]) else {
+        guard let start = NameHashSortKey(cursor: try arguments.copy(1)) else {
             throw CommandFailure(text: "ERR invalid cursor")
         }
         var pageSize = 1000
@@ -214,7 +208,7 @@ extension CommandDefinition {
         var type: String?
         var position = 2
         while position < arguments.count {
-            let value = try arguments[position + 1]
+            let value = try arguments.copy(position + 1)
             switch try arguments.option(position) {
             case "MATCH": pattern = value
             case "TYPE": type = String(decoding: value, as: UTF8.self).lowercasedKeyword
@@ -240,11 +234,10 @@ extension CommandDefinition {
     /// Returns the handler of a command that counts how many of its keys exist.
     static func countKeys(deleting deletes: Bool) -> TransactionContext.Handler {
         { (transaction, arguments) throws(CommandFailure) in
-            if arguments.count > 2 {
-                try transaction.prepare(arguments.rest(1).map { GrepvineKey($0) })
-            }
+            let keys = arguments.copies(from: 1)
+            if keys.count > 1 { try transaction.prepare(keys.map { GrepvineKey($0) }) }
             var count = 0
-            for key in arguments.rest(1)
+            for key in keys
             where try deletes ? transaction.delete(key) : transaction.stored(key) != nil {
                 count += 1
             }

@@ -62,7 +62,7 @@ package struct TransactionContext: Sendable {
     /// The number of elements that a multi-key command may process.
     package var maxInputCount = 1 << 20
     /// The command to use for retries of a blocking command, if it differs from the original.
-    package var rewrittenCommand: [[UInt8]]?
+    package var rewrittenCommand: ArgumentVector?
     var visibleListings: [VisibleKeys.ID: VisibleKeys] = [:]
     /// The keys that may have appeared or disappeared since the first of `visibleListings`.
     private(set) var toggledKeys: [GrepvineKey] = []
@@ -200,7 +200,7 @@ package struct TransactionContext: Sendable {
 
     /// Executes one command. A command that fails or lacks input changes no value. A block
     /// continues after a command that lacks only chunks, so that one restart loads those of all.
-    package mutating func perform(_ command: [[UInt8]]) -> CommandReply {
+    package mutating func perform(_ command: ArgumentVector) -> CommandReply {
         do throws(CommandFailure) {
             return try execute(command)
         } catch {
@@ -209,22 +209,20 @@ package struct TransactionContext: Sendable {
         }
     }
 
-    private mutating func execute(_ command: [[UInt8]]) throws(CommandFailure) -> CommandReply {
+    private mutating func execute(_ command: ArgumentVector) throws(CommandFailure) -> CommandReply
+    {
         guard missing == nil else { throw .missingInput }
         let definition = try Self.definition(of: command)
-        var arguments = command
         guard let handler = definition.transactionHandler else {
             guard command.count > 1 else { throw .wrongArity }
-            arguments.removeFirst()
-            arguments[0] = definition.nameBytes
-            return try apply(definition, CommandArguments(arguments), to: position(of: command[1]))
+            let arguments = CommandArguments(command.droppingKey())
+            return try apply(definition, arguments, to: position(of: Array(command[1])))
         }
-        arguments[0] = definition.nameBytes
         let savepoint = beginSavepoint()
         var hasFailed = true
         defer { end(savepoint, keepingWrites: !hasFailed) }
         inputCount = 0
-        let reply = try handler(&self, CommandArguments(arguments))
+        let reply = try handler(&self, CommandArguments(command))
         try reply.checkSize(context.maxReplySize)
         if case .error = reply {} else { hasFailed = false }
         return reply
@@ -248,22 +246,24 @@ package struct TransactionContext: Sendable {
         if command.traits.contains(.deletesKey) { entries[position].effects.insert(.deleted) }
         if existed != (entries[position].value != nil) { noteToggle(of: entries[position].key) }
         meter.growth +=
-            isEdit ? arguments.all.reduce(0) { $0 + $1.count } : self.size(at: position) - size
+            isEdit ? arguments.all.size : self.size(at: position) - size
         return reply
     }
 
     /// Executes a command for a script, translating key names to and from the selected database.
-    package mutating func performInScript(_ command: [[UInt8]]) -> CommandReply {
+    package mutating func performInScript(_ command: ArgumentVector) -> CommandReply {
         guard meter.beginCommand() else { return .error("ERR script was stopped") }
-        if isReadOnly, let definition = CommandDefinition.named(command[0]),
+        if isReadOnly, let definition = command.definition,
             definition.runsInTransaction,
             definition.isWrite || definition.traits.contains(.publishes)
         {
             return .error("ERR Write commands are not allowed from read-only scripts.")
         }
         guard database > 0 else { return refusal(ofScriptCommand: command) ?? perform(command) }
-        let positions = CommandDefinition.named(command[0])?.prefixedPositions(in: command) ?? []
-        let stored = DatabaseKeyPrefix.translated(command, at: positions, to: database)
+        let words = command.map { Array($0) }
+        let positions = command.definition?.prefixedPositions(in: words) ?? []
+        let stored = ArgumentVector(
+            DatabaseKeyPrefix.translated(words, at: positions, to: database))
         let reply = refusal(ofScriptCommand: stored) ?? perform(stored)
         return DatabaseKeyPrefix.translated(reply, from: database)
     }

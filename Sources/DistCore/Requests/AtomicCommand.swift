@@ -4,15 +4,17 @@
 ///
 /// It is represented as a Redis command without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
 package struct AtomicCommand: Hashable, Sendable {
-    /// The lowercase command name, followed by its arguments.
-    package let arguments: [[UInt8]]
-    /// The first argument as text; empty for `noOp`.
-    package let name: String
+    /// The command name, followed by its arguments.
+    package let arguments: ArgumentVector
+    /// Whether the command is a well-formed batch (`init(batching:if:)`).
+    package let isBatch: Bool
 
-    package init(_ arguments: [[UInt8]]) {
+    package init(_ arguments: ArgumentVector) {
         self.arguments = arguments
-        name = arguments.isEmpty ? "" : String(decoding: arguments[0], as: UTF8.self)
+        isBatch = arguments.id == Self.batchID && Self.holdsParts(arguments)
     }
+
+    package init(_ arguments: [[UInt8]]) { self.init(ArgumentVector(arguments)) }
 
     package init(_ arguments: String...) { self.init(arguments.map { Array($0.utf8) }) }
 
@@ -22,31 +24,45 @@ package struct AtomicCommand: Hashable, Sendable {
 
     /// A `noOp` that replies with null, and writes only if the key's version is below a limit.
     package static func fence(below limit: GrepvineVersion? = nil) -> AtomicCommand {
-        AtomicCommand("", limit?.description ?? "")
+        AtomicCommand([[], limit?.wireBytes ?? []])
     }
 
-    package var isNoOp: Bool { name.isEmpty }
+    package var isNoOp: Bool { id == CommandID() }
 
     /// The limit of a `fence`, if it has one.
-    package var fenceLimit: GrepvineVersion? {
-        isNoOp
-            ? arguments.last.flatMap { GrepvineVersion(String(decoding: $0, as: UTF8.self)) } : nil
+    package var fenceLimit: GrepvineVersion? { isNoOp ? arguments.last.flatMap(Self.version) : nil }
+
+    private static func version(_ bytes: ArraySlice<UInt8>) -> GrepvineVersion? {
+        // The span does not outlive the call.
+        unsafe bytes.withUnsafeBytes { unsafe GrepvineVersion(wireBytes: $0.bytes) }
     }
 
     /// The tags of a batch and of a script, which take the place of a command name.
-    package static let batchName = "together"
+    package static let batchName = " batch"
     package static let scriptName = "eval"
+    package static let batchID = CommandID(batchName)
+    private static let scriptID = CommandID(scriptName)
 
-    /// Whether the command was made by `init(batching:if:)`.
-    package var isBatch: Bool { name == Self.batchName }
+    package var id: CommandID { arguments.id }
+
+    /// The name in lower case; empty for `noOp`.
+    package var name: String { arguments.name }
 
     /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.
-    package var isScript: Bool { arguments.count > 1 && name == Self.scriptName }
+    package var isScript: Bool { arguments.count > 1 && id == Self.scriptID }
 
     /// The total size of the name and arguments in bytes.
-    package var size: Int { arguments.reduce(0) { $0 + $1.count } }
+    package var size: Int { arguments.size }
+
+    /// The number of arguments, including those of the commands in a batch.
+    package var argumentCount: Int {
+        isBatch ? parts.reduce(arguments.count) { $0 + $1.arguments.count } : arguments.count
+    }
 }
 
+/// A batch is its tag, its condition, and one argument with the encoding of each command. The
+/// condition is empty, `-` for `isAbsent`, `=` and 16 bytes of a version, or a
+/// `VersionPrecondition`.
 extension AtomicCommand {
     /// A precondition on the key for executing a batch of commands.
     package enum Condition {
@@ -66,23 +82,61 @@ extension AtomicCommand {
     ///
     /// - Parameter condition: If it does not hold, nothing is executed and the reply is null.
     package init(batching commands: [AtomicCommand], if condition: Condition = .always) {
-        let text =
+        let encoded: [UInt8] =
             switch condition {
-            case .always: ""
-            case .isAbsent: "-"
-            case .hasVersion(let version): version.description
-            case .meets(let precondition): precondition.text
+            case .always: []
+            case .isAbsent: [UInt8(ascii: "-")]
+            case .hasVersion(let version): [UInt8(ascii: "=")] + version.wireBytes
+            case .meets(let precondition): Array(precondition.text.utf8)
             }
-        var arguments = [Array(Self.batchName.utf8), Array(text.utf8)]
-        arguments.reserveCapacity(commands.reduce(2) { $0 + 1 + $1.arguments.count })
-        var count = (number: -1, text: [UInt8]())
-        for command in commands {
-            let number = command.arguments.count
-            if number != count.number { count = (number, Array(String(number).utf8)) }
-            arguments.append(count.text)
-            arguments += command.arguments
+        let size = commands.reduce(Self.batchTag.count + encoded.count) {
+            $0 + 4 * ($1.arguments.count + 1) + $1.size
         }
-        self.init(arguments)
+        var buffer = CommandBuffer(count: 2 + commands.count, size: size)
+        buffer.append(Self.batchTag)
+        buffer.append(encoded[...])
+        for command in commands { buffer.append(nesting: command.arguments) }
+        self.init(buffer.last)
+    }
+
+    private static let batchTag = ArraySlice(batchName.utf8)
+
+    /// Returns whether the arguments after the condition are commands other than batches.
+    private static func holdsParts(_ arguments: ArgumentVector) -> Bool {
+        arguments.count > 1
+            && (2..<arguments.count).allSatisfy {
+                guard arguments.holdsCommand(at: $0) else { return false }
+                let part = arguments.command(at: $0)
+                return !part.isEmpty && part.id != batchID
+            }
+    }
+
+    /// The condition of a batch; nil if it is malformed, and for any other command.
+    package var condition: Condition? {
+        guard isBatch else { return nil }
+        let bytes = arguments[1]
+        return switch bytes.first {
+        case nil: .always
+        case UInt8(ascii: "-") where bytes.count == 1: .isAbsent
+        case UInt8(ascii: "="): Self.version(bytes.dropFirst()).map { .hasVersion($0) }
+        default: VersionPrecondition(String(decoding: bytes, as: UTF8.self)).map { .meets($0) }
+        }
+    }
+
+    /// The commands of a batch, or else the command itself.
+    package var parts: Parts { Parts(whole: self) }
+
+    /// A view of `parts`, which shares the buffer of the batch.
+    package struct Parts: RandomAccessCollection {
+        let whole: AtomicCommand
+
+        package var startIndex: Int { 0 }
+
+        package var endIndex: Int { whole.isBatch ? whole.arguments.count - 2 : 1 }
+
+        package subscript(index: Int) -> AtomicCommand {
+            whole.isBatch ? AtomicCommand(whole.arguments.command(at: index + 2)) : whole
+        }
     }
 
     /// Creates a SET command. If the type is nil or SET cannot name it, the old string's is kept.
@@ -110,25 +164,25 @@ extension AtomicCommand {
     package static func increment(
         by amount: [UInt8], creatingWithMilliseconds ttl: [UInt8]
     ) -> AtomicCommand {
-        let create = AtomicCommand(AtomicCommand("set", "0", "NX", "PX").arguments + [ttl])
+        let create = AtomicCommand(["set", "0", "NX", "PX"].map { Array($0.utf8) } + [ttl])
         return AtomicCommand(batching: [create, AtomicCommand([Array("incrby".utf8), amount])])
     }
 
     /// Whether this is a batch made by `increment(by:creatingWithMilliseconds:)`.
     package var isIncrementWithExpiry: Bool {
-        arguments.count == 11
-            && self == .increment(by: arguments[10], creatingWithMilliseconds: arguments[7])
+        guard parts.count == 2, let ttl = parts[0].arguments.last,
+            let amount = parts[1].arguments.last
+        else { return false }
+        return self == .increment(by: Array(amount), creatingWithMilliseconds: Array(ttl))
     }
 
     /// Whether this is a batch with the condition `meets`.
     package var hasPrecondition: Bool {
-        arguments.count > 1 && arguments[1].first == VersionPrecondition.marker
-            && isBatch
+        isBatch && arguments[1].first == VersionPrecondition.marker
     }
 
     /// Whether this is a batch that executes only if the key still has a given version.
     package var hasVersionCondition: Bool {
-        isBatch && arguments.count > 1 && !arguments[1].isEmpty
-            && arguments[1] != [UInt8(ascii: "-")]
+        isBatch && !arguments[1].isEmpty && arguments[1].first != UInt8(ascii: "-")
     }
 }

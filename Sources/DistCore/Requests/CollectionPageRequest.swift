@@ -27,7 +27,8 @@ package struct CollectionPageRequest: Hashable, Sendable {
     package let maxBytes: Int
 
     /// The command name. The leading space prevents a collision with Redis command names.
-    fileprivate static var name: String { " reassemble" }
+    private static var name: String { " reassemble" }
+    fileprivate static let id = CommandID(name)
 
     package init(root: Root?, cursor: Int, maxBytes: Int) {
         self.root = root
@@ -43,8 +44,8 @@ package struct CollectionPageRequest: Hashable, Sendable {
         else { return nil }
         var root: Root?
         if arguments.count == 5 {
-            guard arguments[3].count == 1 else { return nil }
-            root = Root(GrepvineContentType(rawValue: arguments[3][0]), arguments[4])
+            guard arguments[3].count == 1, let type = arguments[3].first else { return nil }
+            root = Root(GrepvineContentType(rawValue: type), Array(arguments[4]))
         }
         self.init(root: root, cursor: cursor, maxBytes: maxBytes)
     }
@@ -55,11 +56,11 @@ package struct CollectionPageRequest: Hashable, Sendable {
             [Self.name, "\(cursor)", "\(maxBytes)"].map { Array($0.utf8) } + rootArguments)
     }
 
-    private static func number(_ digits: [UInt8]) -> Int? {
+    private static func number(_ digits: ArraySlice<UInt8>) -> Int? {
         UInt32(String(decoding: digits, as: UTF8.self)).map { Int($0) }
     }
 }
 
 extension AtomicCommand {
-    package var isCollectionRead: Bool { name == CollectionPageRequest.name }
+    package var isCollectionRead: Bool { id == CollectionPageRequest.id }
 }

@@ -76,11 +76,17 @@ package enum ComputeCommand: Hashable, Sendable {
     package static let leaseName = " lease"
     package static let createTagName = " tag"
     package static let invalidateTagName = " untag"
+
+    static let inspectID = CommandID(inspectName)
+    package static let fillID = CommandID(fillName)
+    fileprivate static let leaseID = CommandID(leaseName)
+    fileprivate static let createTagID = CommandID(createTagName)
+    package static let invalidateTagID = CommandID(invalidateTagName)
 }
 
 extension ComputeCommand {
     /// Decodes a command. Returns nil for any other command, and for invalid arguments.
-    package init?(_ arguments: [[UInt8]]) {
+    package init?(_ arguments: ArgumentVector) {
         let words = arguments.prefix(6).map { String(decoding: $0.prefix(64), as: UTF8.self) }
         switch (words.first, arguments.count) {
         case (Self.inspectName, 1): self = .inspect
@@ -89,7 +95,7 @@ extension ComputeCommand {
         case (Self.fillName, 1): self = .placeholder
         case (Self.fillName, 2) where words[1] == "shared": self = .sharedPlaceholder
         case (Self.fillName, 2), (Self.fillName, 7):
-            let value = arguments.count == 7 ? Self.value(arguments[6], words) : nil
+            let value = arguments.count == 7 ? Self.value(Array(arguments[6]), words) : nil
             guard let version = GrepvineVersion(words[1]), value != nil || arguments.count == 2
             else {
                 return nil
@@ -162,10 +168,10 @@ extension AtomicCommand {
     /// Creates a step of the lease that `withLease` takes. Such a *lock* has a record of its own,
     /// and the reply to its `acquire` is the fencing token instead of OK.
     package init(lock step: ComputeCommand) {
-        self.init(AtomicCommand(step).arguments + [Array("lock".utf8)])
+        self.init(AtomicCommand(step).arguments.map { Array($0) } + [Array("lock".utf8)])
     }
 
-    package var isLock: Bool { arguments.count == 6 && name == ComputeCommand.leaseName }
+    package var isLock: Bool { arguments.count == 6 && id == ComputeCommand.leaseID }
 
     private init(
         lease action: String, _ holder: UInt64, _ ttl: Duration, _ placeholder: GrepvineVersion?
@@ -177,13 +183,12 @@ extension AtomicCommand {
 
     /// Whether this has the name of a `ComputeCommand`.
     package var isCompute: Bool {
-        name.utf8.first == UInt8(ascii: " ")
-            && (name == ComputeCommand.inspectName || name == ComputeCommand.fillName
-                || name == ComputeCommand.leaseName || isForTag)
+        id == ComputeCommand.inspectID || id == ComputeCommand.fillID
+            || id == ComputeCommand.leaseID || isForTag
     }
 
     /// Whether this has the name of `createTag` or `invalidateTag`.
     package var isForTag: Bool {
-        name == ComputeCommand.createTagName || name == ComputeCommand.invalidateTagName
+        id == ComputeCommand.createTagID || id == ComputeCommand.invalidateTagID
     }
 }

@@ -16,7 +16,7 @@ package enum Request: Hashable, Sendable {
     case atomic(GrepvineKey, AtomicCommand)
     /// Runs one Redis command, or several as a transaction whose reply is an array. A front end
     /// turns it into other requests.
-    case commands([[[UInt8]]], isTransaction: Bool)
+    case commands([ArgumentVector], isTransaction: Bool)
     /// Opens, polls or closes a subscription of this connection. A front end passes it to
     /// `Node.submit` with its caller.
     indirect case subscription(SubscriptionRequest)
@@ -94,7 +94,7 @@ extension Request {
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command):
-            command.isCollectionRead || command.name == ComputeCommand.inspectName
+            command.isCollectionRead || command.id == ComputeCommand.inspectID
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
             .keyring(.list), .repair, .chaos, .health, .topologyReport, .stopCheck:
             true

@@ -40,7 +40,7 @@ extension VersionPrecondition {
 
     var text: String { "?\(Self.text(of: required));\(Self.text(of: excluded))" }
 
-    package init?(_ text: String) {
+    init?(_ text: String) {
         let parts = text.dropFirst().split(separator: ";", omittingEmptySubsequences: false)
         guard text.utf8.first == Self.marker, parts.count == 2 else { return nil }
         var selections: [Selection?] = []

@@ -112,7 +112,8 @@ extension Node {
             {
                 return
             }
-            write(.set(value, contentType), expiration, to: key, level, retrying, id, until: end)
+            write(
+                .set(value[...], contentType), expiration, to: key, level, retrying, id, until: end)
         case .delete(let key, let level, let retrying):
             guard validate(key, id), context.requireClusterTime(id),
                 context.validate(retrying, keepingExpiry: false, id)
@@ -289,7 +290,7 @@ extension Node {
         switch request {
         case .set(_, let value, _, _, _, _): value.count
         case .ingest(let batch): batch.documents.size
-        case .commands(let commands, _): commands.joined().reduce(0) { $0 + $1.count }
+        case .commands(let commands, _): commands.reduce(0) { $0 + $1.size }
         case .atomic(_, let command) where command.isCollectionRead:
             command.size + CollectionPageRequest.maxPageSize
         case .atomic(let key, let operation):
@@ -354,7 +355,7 @@ extension Node {
         // A write must not start late, because its client may have given up and gone on.
         if case .atomic(_, let command) = request,
             !context.replies.sessionsWithoutDeadlines.contains(id.session),
-            (command.batchedCommands ?? [command]).contains(where: \.mayWrite)
+            command.parts.contains(where: \.mayWrite)
         {
             let text = "timed out waiting for memory (client-memory); nothing was written"
             guard context.now.instant < end else {

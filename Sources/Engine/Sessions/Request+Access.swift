@@ -7,9 +7,7 @@ extension Request {
     /// may send it. The number of each command's arguments must have been checked.
     package var operations: [Operation]? {
         guard case .commands(let commands, _) = self else { return operation.map { [$0] } }
-        let operations = commands.compactMap {
-            CommandDefinition.named($0[0])?.access.operation($0, database: 0)
-        }
+        let operations = commands.compactMap { $0.definition?.access.operation($0, database: 0) }
         return operations.count == commands.count ? operations : nil
     }
 
@@ -114,9 +112,8 @@ extension AtomicCommand {
         case Self.batchName where isIncrementWithExpiry:
             return AtomicCommand("incrby").operation(on: key)
         case Self.batchName:
-            // A conditional write has a condition and one command, which its length precedes.
-            guard arguments.count > 3, arguments[2].elementsEqual("\(arguments.count - 3)".utf8),
-                let write = AtomicCommand([arguments[3]]).definition,
+            // A conditional write has a condition and one command.
+            guard isBatch, parts.count == 1, let write = parts[0].definition,
                 write.traits.contains(.conditionalRequest)
             else { return nil }
             return Operation(write.access.rule, key, .readWrite)

@@ -6,17 +6,17 @@ import GrepvineServices
 
 /// The Redis commands of a `Request.commands`. They run as they would on a Redis connection.
 struct RPCCommands {
-    private let commands: [[[UInt8]]]
+    private let commands: [ArgumentVector]
     private let isTransaction: Bool
     private var specs: [RESPCommandSpec] = []
 
     /// Throws `badRequest` unless each command is valid and needs no state of a connection.
-    init(_ commands: [[[UInt8]]], isTransaction: Bool, _ node: Node) throws(GrepvineError) {
+    init(_ commands: [ArgumentVector], isTransaction: Bool, _ node: Node) throws(GrepvineError) {
         (self.commands, self.isTransaction) = (commands, isTransaction)
         guard isTransaction || commands.count == 1 else { throw Self.invalid("expected a command") }
         for command in commands {
             let name = String(decoding: command.first?.prefix(64) ?? [], as: UTF8.self)
-            guard let spec = command.first.flatMap({ RESPCommandSpec.named($0) }) else {
+            guard let spec = RESPCommandSpec.named(command.id) else {
                 throw Self.invalid("unknown command '\(name)'")
             }
             guard spec.accepts(arguments: command.count) else {
@@ -25,8 +25,10 @@ struct RPCCommands {
             guard Self.isSupported(spec.definition, command) else {
                 throw Self.invalid("'\(name)' needs a Redis connection")
             }
-            for position in TransactionContext.keyPositions(of: command) {
-                if let failure = node.context.failure(ofKey: command[position]) { throw failure }
+            for position in command.keyPositions {
+                if let failure = node.context.failure(ofKey: Array(command[position])) {
+                    throw failure
+                }
             }
             specs.append(spec)
         }
@@ -38,7 +40,9 @@ struct RPCCommands {
 
     /// A blocked command could take an element after its caller has been cancelled, because the
     /// connection stays open.
-    private static func isSupported(_ definition: CommandDefinition, _ command: [[UInt8]]) -> Bool {
+    private static func isSupported(_ definition: CommandDefinition, _ command: ArgumentVector)
+        -> Bool
+    {
         switch definition.access.command.reach {
         case .listing?, .flush?, .database?: false
         default:
@@ -53,25 +57,25 @@ struct RPCCommands {
             let text = ScriptingCommands.error(forCall: script.arguments, node)
             return node.context.reply(.atomic(.error(text), .zero), to: id)
         }
-        var transaction = Transaction(.commands(plan.dataCommands))
+        var transaction = plan.transaction
         if !isTransaction {
             let (command, definition) = (plan.dataCommands[0], specs[0].definition)
             if definition.isAtomic(arguments: command.count) {
-                let atomic = AtomicCommand([definition.nameBytes] + command[2...])
-                let request = Request.atomic(GrepvineKey(command[1]), atomic)
+                let atomic = AtomicCommand(command.droppingKey())
+                let request = Request.atomic(GrepvineKey(Array(command[1])), atomic)
                 return node.handle(.request(request, id, deadline: deadline), at: node.now)
             }
             if definition === CommandDefinition.publish,
                 command[1].count <= TransactionContext.maxChannelLength
             {
-                return node.pubSub.publish(command[2], to: command[1], id, node.context)
+                return node.pubSub.publish(
+                    Array(command[2]), to: Array(command[1]), id, node.context)
             }
-            transaction = Transaction(.command(command))
-            if definition.isScript, let count = Int64(decimal: command[2]).map({ Int($0) }) {
-                let (keys, values) = (command[3..<3 + count], command[(3 + count)...])
-                transaction = Transaction(
-                    .script(command[1], keys: Array(keys), arguments: Array(values)))
-                transaction.isReadOnly = CommandDefinition.named(command[0])?.isWrite == false
+            if definition.isScript, let text = transaction.script(calledBy: command) {
+                transaction = Transaction(.script(Array(text), call: command))
+                transaction.isReadOnly = command.definition?.isWrite == false
+            } else {
+                transaction = Transaction(.command(command))
             }
         }
         transaction.permissions = TransactionPermissions(

@@ -518,10 +518,10 @@ extension Request {
         case .commands(let commands, let isTransaction):
             isTransaction
                 ? "EXEC"
-                : commands.first?.first.flatMap { RESPCommandSpec.named($0) }?.name.uppercased()
+                : commands.first.flatMap { RESPCommandSpec.named($0.id) }?.name.uppercased()
         // The client chooses the name, so only known ones are recorded.
         case .atomic(_, let command):
-            command.arguments.first.flatMap { RESPCommandSpec.named($0) }?.name.uppercased()
+            RESPCommandSpec.named(command.id)?.name.uppercased()
                 ?? "ATOMIC"
         default: nil
         }

@@ -206,19 +206,19 @@ struct AdmissionGate: ~Copyable {
 
     /// Checks the queued commands again, because rights may have changed since. Returns the error
     /// for EXEC; if there is none, the administrative commands among them are audited.
-    mutating func refusal(ofQueued commands: [[[UInt8]]], node: Node) -> String? {
+    mutating func refusal(ofQueued commands: [ArgumentVector], node: Node) -> String? {
         guard !caller.isUnrestricted || isAudited(node) else { return nil }
-        let specs = commands.compactMap { RESPCommandSpec.named($0[0]) }
+        let specs = commands.compactMap { RESPCommandSpec.named($0.id) }
         var database = database
         for (spec, command) in zip(specs, commands) where !caller.isUnrestricted {
             let error = refusal(
                 of: spec, count: command.count, database: database, isRepeated: true, node: node
-            ) { command[$0] }
+            ) { Array(command[$0]) }
             if let error { return error }
             database = Transaction.selectedDatabase(command) ?? database
         }
         for (spec, command) in zip(specs, commands) where spec.mayNeedAudit {
-            audit(spec, count: command.count, node: node) { command[$0] }
+            audit(spec, count: command.count, node: node) { Array(command[$0]) }
         }
         return nil
     }
@@ -230,7 +230,7 @@ struct AdmissionGate: ~Copyable {
         return refusal(
             of: step.spec, count: step.arguments.count, database: database, isRepeated: true,
             node: node
-        ) { step.arguments[$0] }
+        ) { Array(step.arguments[$0]) }
     }
 
     private mutating func refusal(

@@ -32,10 +32,9 @@ struct ClientState {
 
 /// The commands that a client has queued between MULTI and EXEC.
 struct MultiState {
-    /// Each command as its name followed by its arguments.
-    var commands: [[[UInt8]]] = []
+    var queued = CommandBuffer(capacity: 512)
     var bytes = 0
-    /// The approximate memory of the commands in bytes, including the headers of their arrays.
+    /// The approximate memory of the commands in bytes, including that of their `ExecPlan`.
     var footprint = 0
     /// The database of the next command, which a queued SELECT changes.
     var database: Int

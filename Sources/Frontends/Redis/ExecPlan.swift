@@ -11,7 +11,7 @@ struct ExecPlan {
     /// One queued command.
     struct Step {
         let spec: RESPCommandSpec
-        let arguments: [[UInt8]]
+        let arguments: ArgumentVector
         /// The position of the command in `dataCommands`, if it is there.
         var position: Int?
         /// Whether the command's own handler supplies the reply, as for INFO or SELECT.
@@ -20,15 +20,18 @@ struct ExecPlan {
 
     private(set) var steps: [Step] = []
     /// The commands of the transaction.
-    private(set) var dataCommands: [[[UInt8]]] = []
+    private(set) var dataCommands: [ArgumentVector] = []
+    private var scripts: [ArraySlice<UInt8>: [UInt8]] = [:]
 
-    init(_ commands: [[[UInt8]]], node: Node) {
+    init(_ commands: [ArgumentVector], node: Node) {
+        steps.reserveCapacity(commands.count)
+        dataCommands.reserveCapacity(commands.count)
         for command in commands {
-            guard let spec = command[0].withUnsafeBytes({ RESPCommandSpec.named($0) }) else {
-                preconditionFailure("an unknown command was queued: \(command[0])")
+            guard let spec = RESPCommandSpec.named(command.id) else {
+                preconditionFailure("an unknown command was queued: \(command.name)")
             }
             var step = Step(spec: spec, arguments: command, usesHandler: true)
-            if let dataCommand = Self.dataCommand(for: command, spec, node) {
+            if let dataCommand = dataCommand(for: command, spec, node) {
                 step.position = dataCommands.count
                 step.usesHandler = spec.definition.route == .select
                 dataCommands.append(dataCommand)
@@ -37,46 +40,54 @@ struct ExecPlan {
         }
     }
 
+    var transaction: Transaction {
+        var transaction = Transaction(.commands(dataCommands))
+        transaction.scripts = scripts
+        return transaction
+    }
+
     /// Returns the form in which a command runs in the transaction, or nil if it accesses no data.
     /// A script call that is invalid also gives nil, and gets its error from the command's handler.
-    private static func dataCommand(
-        for command: [[UInt8]], _ spec: RESPCommandSpec, _ node: Node
-    )
-        -> [[UInt8]]?
-    {
+    private mutating func dataCommand(
+        for command: ArgumentVector, _ spec: RESPCommandSpec, _ node: Node
+    ) -> ArgumentVector? {
         switch (spec.definition.route, spec.execRole) {
         case (.select, _): return Transaction.selectedDatabase(command) == nil ? nil : command
         case (_, .shardMessage):
             let channel = Subscriptions.shardPrefix + command[1]
-            return [CommandDefinition.publish.nameBytes, channel, command[2]]
+            return ArgumentVector([Array("publish".utf8), channel], followedBy: command[2...])
         case (.script, _): return script(command, spec, node)
         case (_, .scriptLoad):
             // A later EVALSHA of the same block needs the script before the transaction runs.
             if command.count == 3,
                 String(decoding: command[1], as: UTF8.self).uppercasedKeyword == "LOAD",
                 let engine = node.context.scriptEngine,
-                engine.compileError(in: command[2]) == nil
+                engine.compileError(in: Array(command[2])) == nil
             {
-                node.scripts.add(command[2])
+                node.scripts.add(Array(command[2]))
             }
             return nil
         default: return spec.definition.runsInTransaction ? command : nil
         }
     }
 
-    /// Rewrites any call of a script as EVAL or EVAL_RO.
-    private static func script(_ command: [[UInt8]], _ spec: RESPCommandSpec, _ node: Node)
-        -> [[UInt8]]?
+    /// Notes the text that an EVALSHA names. The call becomes read-only if its script demands it.
+    private mutating func script(_ command: ArgumentVector, _ spec: RESPCommandSpec, _ node: Node)
+        -> ArgumentVector?
     {
-        guard node.context.scriptEngine != nil,
-            let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
-        else { return nil }
-        let byHash = spec.definition.route == .script(byHash: true)
-        let digest = byHash ? String(decoding: command[1], as: UTF8.self) : ""
-        guard let text = byHash ? node.scripts[digest] : command[1] else { return nil }
-        if !byHash { _ = text.withUnsafeBytes { node.scripts.source($0) } }
-        let isReadOnly = !spec.isWrite || ScriptingCommands.forbidsWrites(text)
-        return [Array((isReadOnly ? "eval_ro" : "eval").utf8), text] + command[2...]
+        guard node.context.scriptEngine != nil, command.scriptInputs != nil else { return nil }
+        var text = command[1]
+        if spec.definition.route == .script(byHash: true) {
+            guard let cached = node.scripts[String(decoding: text, as: UTF8.self)] else {
+                return nil
+            }
+            scripts[command[1]] = cached
+            text = cached[...]
+        } else {
+            _ = text.withUnsafeBytes { node.scripts.source($0) }
+        }
+        guard spec.isWrite, ScriptingCommands.forbidsWrites(text) else { return command }
+        return ArgumentVector([Array("\(spec.name)_ro".utf8)], followedBy: command[1...])
     }
 }
 
@@ -143,9 +154,7 @@ extension RedisConnection {
             } else {
                 var handler = step.spec.handler
                 if case .handler(let replacement) = step.spec.execRole { handler = replacement }
-                Self.withArguments(step.arguments) {
-                    handler(self, $0, node, &output)
-                }
+                step.arguments.withView { handler(self, $0, node, &output) }
             }
         }
         // The block's reads ran before its CLIENT TRACKING, and were not tracked.
@@ -157,18 +166,6 @@ extension RedisConnection {
     private func record(_ step: ExecPlan.Step, node: Node) {
         recordCall(step.spec.number)
         guard commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) else { return }
-        Self.withArguments(step.arguments) { feedMonitors($0, to: node) }
-    }
-
-    /// Calls `body` with a queued command in the form that handlers take.
-    private static func withArguments(_ command: [[UInt8]], _ body: (RESPArguments) -> Void) {
-        var end: UInt32 = 0
-        let ranges = command.map { argument -> RESPArgumentRange in
-            defer { end += UInt32(argument.count) }
-            return RESPArgumentRange(offset: end, count: UInt32(argument.count))
-        }
-        Array(command.joined()).withUnsafeBytes { bytes in
-            ranges.withUnsafeBufferPointer { body(RESPArguments(of: bytes.baseAddress!, $0)) }
-        }
+        step.arguments.withView { feedMonitors($0, to: node) }
     }
 }

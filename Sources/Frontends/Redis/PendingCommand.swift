@@ -79,17 +79,19 @@ struct PendingCommand {
         }
     }
 
+    private static let exists = AtomicCommand("exists")
+
     /// Each request of a plain read or write as an atomic command with the same reply; nil if there
     /// is none.
     func atomicForm(_ arguments: RESPArguments) -> AtomicCommand? {
         switch (requestKind, format) {
         case (.get, .readCommand(let command, _)): return command
-        case (.get, .existingCount): return AtomicCommand("exists")
+        case (.get, .existingCount): return Self.exists
         case (.get, .values): return nil
         case (.get, _), (.set, _), (.delete, _):
-            guard requestCount == 1, let definition = CommandDefinition.named(Array(arguments[0]))
-            else { return nil }
-            return AtomicCommand(named: definition.nameBytes, arguments)
+            guard requestCount == 1 else { return nil }
+            let command = AtomicCommand(droppingKeyOf: arguments)
+            return command.definition == nil ? nil : command
         default: return nil
         }
     }

@@ -38,13 +38,13 @@ extension RedisConnection {
     /// Returns whether the caller may continue its subscriptions, its MONITOR, its client-side
     /// caching and its blocking command.
     private func keepsStandingRights(node: Node) -> Bool {
-        var commands: [[[UInt8]]] = []
+        var commands: [ArgumentVector] = []
         let kinds: [(Subscriptions.Kind, String)] = [
             (.channel, "subscribe"), (.pattern, "psubscribe"), (.shard, "ssubscribe"),
         ]
         for (kind, command) in kinds where !caller.permissions.isUnrestricted {
             commands += node.pubSub.subscriptions.names(kind, of: id).map {
-                [Array(command.utf8), $0]
+                ArgumentVector([Array(command.utf8), $0])
             }
         }
         if commandStats.isMonitor(id) {
@@ -52,13 +52,13 @@ extension RedisConnection {
             commands.append([Array("monitor".utf8)])
         }
         if state.tracking != nil {
-            commands.append(["client", "tracking", "on"].map { Array($0.utf8) })
+            commands.append(ArgumentVector(["client", "tracking", "on"].map { Array($0.utf8) }))
         }
         for transaction in transactions.values where transaction.blockTimeout != nil {
             if case .command(let command) = transaction.body { commands.append(command) }
         }
         return commands.allSatisfy { command in
-            RESPCommandSpec.named(command[0])?.access.operation(command, database: state.database)
+            RESPCommandSpec.named(command.id)?.access.operation(command, database: state.database)
                 .map { caller.permissions.denial(of: $0) == nil } ?? false
         }
     }

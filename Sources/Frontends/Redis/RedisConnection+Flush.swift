@@ -85,8 +85,8 @@ extension RedisConnection {
         guard !keys.isEmpty else { return finish(flush, .atomic(.ok, .zero), node: node) }
         flush.deletingCount = keys.count
         databaseFlush = flush
-        let delete = onBehalfOfClient(Transaction(.command([Array("del".utf8)] + keys)), node)
-        node.run(delete, request)
+        let delete = ArgumentVector([Array("del".utf8)] + keys)
+        node.run(onBehalfOfClient(Transaction(.command(delete)), node), request)
     }
 
     private func finish(_ flush: DatabaseFlush, _ response: Response, node: Node) {

@@ -53,7 +53,7 @@ extension RedisConnection {
             beginOwnWrite(of: key, id, node: node)
         case .atomic(let key, let command):
             if state.cachesReply { trackBeforeCommand(key, id, node: node) }
-            if command.batchedCommands?.contains(where: \.mayWrite) ?? command.mayWrite {
+            if command.parts.contains(where: \.mayWrite) {
                 beginOwnWrite(of: key, id, node: node)
             }
         default: break

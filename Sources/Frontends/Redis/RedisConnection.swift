@@ -291,7 +291,8 @@ package final class RedisConnection {
             gate.audit(spec, count: arguments.count, node: node) { Array(arguments[$0]) }
         }
         if state.tracking != nil {
-            let queued = spec.traits.contains(.runsQueue) ? state.multiState?.commands : nil
+            let queued =
+                spec.traits.contains(.runsQueue) ? state.multiState?.queued.commands() : nil
             state.tracking?.begin(spec, queued: queued)
         }
         let firstNumber = queue.nextNumber
@@ -317,7 +318,7 @@ package final class RedisConnection {
         return "id=\(id) addr=\(address) laddr=\(local) fd=-1 name=\(state.name)"
             + " age=\(age) idle=\(idle) flags=\(state.flags)"
             + " db=\(state.database) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
-            + " multi=\(state.multiState?.commands.count ?? -1)"
+            + " multi=\(state.multiState?.queued.count ?? -1)"
             + " watch=\(state.watched?.keys.count ?? 0) qbuf=0 qbuf-free=0 argv-mem=0"
             + " multi-mem=\(state.multiState?.bytes ?? 0) rbs=0 rbp=0 obl=0"
             + " oll=\(queue.count) omem=0 tot-mem=0 events=r"
@@ -555,7 +556,7 @@ extension RedisConnection {
         let name: [UInt8]
 
         init?(_ definition: CommandDefinition) {
-            name = definition.nameBytes
+            name = Array(definition.name.utf8)
             (number, arity) = (RESPCommandSpec.number(of: definition.name), definition.arity)
             let readsElements =
                 definition.readsElements && ReadExtent(of: AtomicCommand(definition.name)) == nil
@@ -601,10 +602,10 @@ extension RedisConnection {
             let isIdle = node.isKeyIdle(arguments[1], for: self.id)
             node.submit(
                 .delete(GrepvineKey(Array(arguments[1])), state.writeLevel), id,
-                as: isIdle ? nil : AtomicCommand([write.name]), isFollowed: false)
+                as: isIdle ? nil : AtomicCommand(droppingKeyOf: arguments), isFollowed: false)
             return true
         }
-        let command = AtomicCommand(named: write.name, arguments)
+        let command = AtomicCommand(droppingKeyOf: arguments)
         // A command that is queued behind others on its key is batched with them, so the stored
         // value is counted only once.
         let isIdle = node.isKeyIdle(arguments[1], for: self.id)
@@ -625,15 +626,6 @@ extension RedisConnection {
 }
 
 extension AtomicCommand {
-    /// Creates the command with a lowercase name and the arguments that follow the key.
-    init(named name: [UInt8], _ arguments: RESPArguments) {
-        var words: [[UInt8]] = []
-        words.reserveCapacity(max(1, arguments.count - 1))
-        words.append(name)
-        for index in 2..<max(2, arguments.count) { words.append(Array(arguments[index])) }
-        self.init(words)
-    }
-
     /// The format of the reply to a write command.
     var writeFormat: ReplyFormat { nullEncoding == .array ? .nullableArray : .commandReply }
 }
@@ -1022,7 +1014,7 @@ extension RedisConnection {
     ) {
         let size = channel.count + payload.count
         guard !deferred.hasTransactions else {
-            let command = [CommandDefinition.publish.nameBytes, channel, payload]
+            let command: ArgumentVector = [Array("publish".utf8), channel, payload]
             return add(.transaction(Transaction(.command(command))), format, size: size)
         }
         add(.publish(channel: channel, payload: payload), format, size: size)
@@ -1084,11 +1076,12 @@ extension Transaction {
     /// of all nodes. That node knows neither the caller's rights nor its database. It declines a
     /// script that needs more than the key.
     fileprivate var asAtomicCommand: Request? {
-        guard case .script(let text, let keys, let arguments) = body, pipeline.isEmpty,
-            keys.count == 1, database == 0, !isReadOnly, permissions == nil,
-            GrepvineKey.isValid(keys[0])
+        guard case .script(let text, let call) = body, pipeline.isEmpty, database == 0, !isReadOnly,
+            permissions == nil, let (keys, arguments) = call.scriptInputs, keys.count == 1,
+            let key = keys.first.map({ Array($0) }), GrepvineKey.isValid(key)
         else { return nil }
-        return .atomic(GrepvineKey(keys[0]), AtomicCommand([Self.evalName, text] + arguments))
+        let script = ArgumentVector([Self.evalName, text], followedBy: arguments)
+        return .atomic(GrepvineKey(key), AtomicCommand(script))
     }
 }
 

@@ -67,8 +67,7 @@ struct ReplyEncoder {
         if step.spec.definition.usesNullArray {
             nullEncoding = .array
         } else if step.arguments.count > 1 {
-            nullEncoding =
-                AtomicCommand([Array(step.spec.name.utf8)] + step.arguments[2...]).nullEncoding
+            nullEncoding = AtomicCommand(step.arguments.droppingKey()).nullEncoding
         }
         append(
             DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,

@@ -15,7 +15,7 @@ struct TrackingState {
 
     /// The ACL rule whose key patterns limit the names in broadcasts and redirected messages.
     static let rule: CommandRule = {
-        guard let form = RESPCommandSpec.named(Array("client".utf8))?.access.subcommands["tracking"]
+        guard let form = RESPCommandSpec.named(CommandID("client"))?.access.subcommands["tracking"]
         else { preconditionFailure("CLIENT TRACKING has no ACL rule") }
         return form.rule
     }()
@@ -46,8 +46,8 @@ struct TrackingState {
     /// other CLIENT commands and through a MULTI block.
     ///
     /// - Parameter queued: The commands of the MULTI block, if the command is EXEC.
-    mutating func begin(_ spec: RESPCommandSpec, queued: [[[UInt8]]]?) {
-        let specs = queued?.compactMap { RESPCommandSpec.named($0[0]) } ?? [spec]
+    mutating func begin(_ spec: RESPCommandSpec, queued: [ArgumentVector]?) {
+        let specs = queued?.compactMap { RESPCommandSpec.named($0.id) } ?? [spec]
         // CLIENT CACHING inside a block runs after the block's reads.
         let mayOptIn = queued != nil && specs.contains { $0.traits.contains(.setsCaching) }
         let isSelected =

@@ -61,7 +61,7 @@ struct KeyWriteHandler: HTTPHandler {
             return
         }
         guard !isPatch else {
-            let merge = AtomicCommand(AtomicCommand("json.merge", "$").arguments + [call.body])
+            let merge = AtomicCommand([Array("json.merge".utf8), Array("$".utf8), call.body])
             call.submit(conditional(merge), node)
             return
         }

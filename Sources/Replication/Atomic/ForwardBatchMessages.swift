@@ -10,7 +10,7 @@ enum ForwardBatchMessage {
     static let maxItemSize = 64 << 10
 
     /// One command: the sender's time and `maxBallot` (8 bytes each), its timeout (4), the key with
-    /// a 2-byte length, the number of arguments (4), and each argument with a 4-byte length.
+    /// a 2-byte length, and the `ArgumentVector`.
     struct Item {
         /// The sender's clock. The proposer's ballot is higher.
         let sentAt: HybridTimestamp
@@ -20,12 +20,12 @@ enum ForwardBatchMessage {
         let key: GrepvineKey
         let command: AtomicCommand
 
-        var size: Int { 26 + key.bytes.count + 4 * command.arguments.count + command.size }
+        var size: Int { 30 + key.bytes.count + 4 * command.arguments.count + command.size }
 
         /// Whether the item fits into a frame, and has no more values than a request may have.
         var fitsInFrame: Bool {
             8 + size <= FrameHeader.maxFrameSize - FrameHeader.size
-                && command.arguments.count <= MsgpackValidator.defaultLimit
+                && command.argumentCount <= MsgpackValidator.defaultLimit
         }
 
         func write(to writer: inout ByteWriter) {
@@ -33,40 +33,22 @@ enum ForwardBatchMessage {
             writer.write(maxBallot.rawValue)
             writer.write(timeout)
             writer.write(uint16Prefixed: key.bytes)
-            writer.write(UInt32(command.arguments.count))
-            for argument in command.arguments {
-                writer.write(UInt32(argument.count))
-                writer.write(raw: argument)
-            }
+            command.arguments.write(to: &writer)
         }
     }
 }
 
 extension ForwardBatchMessage.Item {
-    /// - Parameter previous: The command before this one in the frame. Equal arguments, such as the
-    ///   name or the text of a script, share its storage.
-    static func read(from body: inout RawSpan, after previous: AtomicCommand)
-        throws(MalformedMessage) -> Self
-    {
+    static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         let (sentAt, maxBallot) = try (body.read(UInt64.self), body.read(UInt64.self))
         let (timeout, key) = try (body.read(UInt32.self), body.read(GrepvineKey.self))
-        let count = Int(try body.read(UInt32.self))
-        guard count <= min(body.byteCount / 4, MsgpackValidator.defaultLimit) else {
+        let command = AtomicCommand(try ArgumentVector.read(from: &body))
+        guard command.argumentCount <= MsgpackValidator.defaultLimit else {
             throw MalformedMessage()
-        }
-        var arguments: [[UInt8]] = []
-        arguments.reserveCapacity(count)
-        for index in 0..<count {
-            let known = index < min(2, previous.arguments.count) ? previous.arguments[index] : []
-            let length = Int(try body.read(UInt32.self))
-            let argument = try body.read(count: length) { bytes in
-                known.span.bytes.hasSameBytes(as: bytes) ? known : [UInt8](copying: bytes)
-            }
-            arguments.append(argument)
         }
         return Self(
             sentAt: HybridTimestamp(rawValue: sentAt),
             maxBallot: HybridTimestamp(rawValue: maxBallot), timeout: timeout, key: key,
-            command: AtomicCommand(arguments))
+            command: command)
     }
 }

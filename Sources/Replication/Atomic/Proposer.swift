@@ -737,12 +737,10 @@ package struct Proposer {
         guard body.byteCount >= 8 else { return false }
         guard isNew(frame: body.word(at: 0), from: peer, context) else { return true }
         var rest = body
-        var previous = AtomicCommand.noOp
         while !rest.isEmpty {
             guard let id = try? rest.read(UInt64.self),
-                let item = try? ForwardBatchMessage.Item.read(from: &rest, after: previous)
+                let item = try? ForwardBatchMessage.Item.read(from: &rest)
             else { return false }
-            previous = item.command
             handleForward(item, ForwardedCommandID(node: peer, requestID: id), context, replica)
         }
         return true

@@ -50,7 +50,7 @@ package struct ClientWrite {
             "the next attempt of a write may lose to \(newer) again")
         let record = write.record.withUnsafeBytes { RecordView(start: $0.baseAddress!).record }
         let mutation = Mutation(
-            record.kind == .tombstone ? .delete : .set(record.value, record.contentType),
+            record.kind == .tombstone ? .delete : .set(record.value[...], record.contentType),
             write.ttl.map(GrepvineExpiration.after) ?? record.expiry.map(GrepvineExpiration.at)
                 ?? .never,
             level: level)

@@ -28,7 +28,7 @@ package struct ProjectedReadMessage: DecodablePeerMessage, WireValue, Equatable 
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try Self(AtomicCommand(body.read([[UInt8]].self)), on: body.read())
+        try Self(AtomicCommand(body.read(ArgumentVector.self)), on: body.read())
     }
 }
 

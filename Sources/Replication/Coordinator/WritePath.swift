@@ -46,7 +46,8 @@ package struct WritePath: ~Copyable {
         var record = Record.tombstone(client.key, version)
         var ttl: Duration?
         if case .set(let value, let type) = mutation.change {
-            record = Record(key: client.key, version: version, contentType: type, value: value)
+            record = Record(
+                key: client.key, version: version, contentType: type, value: Array(value))
             if case .after(let time) = mutation.expiration { ttl = time }
             record.expiry = expiry(ttl, of: version, context)
             if case .at(let time) = mutation.expiration { record.expiry = time }

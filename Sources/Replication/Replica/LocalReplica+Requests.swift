@@ -429,7 +429,7 @@ extension LocalReplica {
     /// Returns whether a command should wait for a `TimeSlice` that is not over.
     package func mayBeSlow(_ command: AtomicCommand, on key: GrepvineKey) -> Bool {
         var size = max(command.size, roughSize(of: key))
-        for part in command.batchedCommands ?? [command] {
+        for part in command.parts {
             size = max(size, workSize(of: part, on: key))
         }
         return command.isScript || command.hasComplexPath || size > TimeSlice.quickSize

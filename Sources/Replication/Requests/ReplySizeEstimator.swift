@@ -98,11 +98,11 @@ package struct ReplySizeEstimator {
     ) -> ReplyEstimate {
         var estimate = ReplyEstimate()
         for arguments in transaction.commands {
-            let name = String(decoding: arguments.first ?? [], as: UTF8.self).lowercased()
-            let command = AtomicCommand([Array(name.utf8)] + arguments.dropFirst(2))
+            let command = AtomicCommand(arguments.droppingKey())
             guard ReadExtent(of: command) != nil else { continue }
-            for position in TransactionContext.keyPositions(of: arguments) {
-                add(command, on: GrepvineKey(arguments[position]), to: &estimate, context, replica)
+            for position in arguments.keyPositions {
+                let key = GrepvineKey(Array(arguments[position]))
+                add(command, on: key, to: &estimate, context, replica)
             }
         }
         return estimate
@@ -117,7 +117,7 @@ package struct ReplySizeEstimator {
             replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty,
             command.isBatch || ReadExtent(of: command) != nil
         else { return }
-        for command in command.batchedCommands ?? [command] {
+        for command in command.parts {
             guard let extent = ReadExtent(of: command) else { continue }
             let size = valueSize(of: key, context, replica)
             var bytes = size.map(extent.replySize) ?? context.limits.maxUnencodedReplyBytes
@@ -152,7 +152,7 @@ package struct ReplySizeEstimator {
 
 extension Transaction {
     /// The commands whose replies can be estimated.
-    fileprivate var commands: [[[UInt8]]] {
+    fileprivate var commands: [ArgumentVector] {
         switch body {
         case .commands(let commands): commands
         case .command(let command): [command]

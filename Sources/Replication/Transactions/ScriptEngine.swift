@@ -8,7 +8,7 @@ package protocol ScriptEngine: AnyObject {
     /// Runs a script with `KEYS` and `ARGV`. A script that raises an error leaves `transaction`
     /// unchanged; one that returns an error reply does not.
     func run(
-        _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
+        _ script: ArraySlice<UInt8>, keys: Slice<ArgumentVector>, arguments: Slice<ArgumentVector>,
         in transaction: inout TransactionContext
     ) -> CommandReply
 
@@ -40,6 +40,7 @@ extension AtomicCommand {
         transaction.meter = RunMeter(
             time: context.briefRunTime, clock: context.configuration.cpuClock,
             allowance: MemoryBudget.largeSize + size)
+        let keys: ArgumentVector = [key.bytes]
         var chunkBytes = 0
         let reply = transaction.reading { chunk in
             guard InternalKey.contains(chunk.bytes) else { return nil }
@@ -48,7 +49,7 @@ extension AtomicCommand {
             guard chunkBytes <= CommandQueue.largeRoundSize else { return nil }
             return replica.localValue(of: chunk, context)
         } during: {
-            engine.run(arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &$0)
+            engine.run(arguments[1], keys: keys[...], arguments: arguments[2...], in: &$0)
         }
         _ = transaction.keep(reply)
         guard !transaction.isIncomplete, transaction.messages.isEmpty,

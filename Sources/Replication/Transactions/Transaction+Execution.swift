@@ -10,11 +10,10 @@ extension Transaction {
         case .commands(let commands):
             for command in commands {
                 database = Self.selectedDatabase(command) ?? database
-                named += Self.keys(of: command, in: database)
+                Self.appendKeys(of: command, in: database, to: &named)
             }
-        case .command(let command): named = Self.keys(of: command, in: database)
-        case .script(_, let keys, _):
-            named = keys.map { GrepvineKey(DatabaseKeyPrefix.prefix(database) + $0) }
+        case .command(let command), .script(_, let command):
+            Self.appendKeys(of: command, in: database, to: &named)
         }
         // Invalid keys are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.
@@ -30,16 +29,17 @@ extension Transaction {
     /// The total size of the commands or the script's arguments in bytes.
     package var size: Int {
         switch body {
-        case .commands(let commands): commands.joined().reduce(0) { $0 + $1.count }
-        case .command(let arguments), .script(_, _, let arguments):
-            arguments.reduce(0) { $0 + $1.count }
+        case .commands(let commands):
+            commands.reduce(scripts.values.reduce(0) { $0 + $1.count }) { $0 + $1.size }
+        case .command(let command): command.size
+        case .script(_, let call): call.scriptInputs?.arguments.reduce(0) { $0 + $1.count } ?? 0
         }
     }
 
     /// The keys in which a blocking command looks for data.
     package var awaitedKeys: [GrepvineKey] {
         guard case .command(let command) = body else { return [] }
-        let isMove = CommandDefinition.named(command[0])?.traits.contains(.waitsForFirstKey)
+        let isMove = command.definition?.traits.contains(.waitsForFirstKey)
         return Array(keys.prefix(isMove == true ? 1 : .max))
     }
 
@@ -47,13 +47,13 @@ extension Transaction {
     /// not be kept in memory.
     var isBlind: Bool {
         guard case .command(let command) = body else { return false }
-        return CommandDefinition.named(command[0])?.traits.contains(.blind) == true
+        return command.definition?.traits.contains(.blind) == true
     }
 
     /// Whether no command can write or publish, whatever the data.
     package var onlyReads: Bool {
-        func reads(_ command: [[UInt8]]) -> Bool {
-            guard let definition = CommandDefinition.named(command[0]) else { return false }
+        func reads(_ command: ArgumentVector) -> Bool {
+            guard let definition = command.definition else { return false }
             return !definition.isWrite && !definition.traits.contains(.publishes)
         }
         return switch body {
@@ -63,25 +63,26 @@ extension Transaction {
         }
     }
 
-    private static func keys(of command: [[UInt8]], in database: Int) -> [GrepvineKey] {
-        if let keys = scriptKeys(of: command) {
-            return keys.map { GrepvineKey(DatabaseKeyPrefix.prefix(database) + $0) }
+    private static func appendKeys(
+        of command: ArgumentVector, in database: Int, to keys: inout [GrepvineKey]
+    ) {
+        guard let definition = command.definition else { return }
+        let prefix = definition.isScript ? DatabaseKeyPrefix.prefix(database) : []
+        let movable = definition.keys.movable.positions(in: command.count) { Array(command[$0]) }
+        for position in definition.keys.fixed(in: command.count) {
+            keys.append(GrepvineKey(Array(command[position])))
         }
-        return TransactionContext.keyPositions(of: command).map { GrepvineKey(command[$0]) }
+        for position in movable { keys.append(GrepvineKey(prefix + command[position])) }
     }
 
-    /// Returns the `KEYS` of a well-formed EVAL or EVAL_RO, and nil for any other command.
-    private static func scriptKeys(of command: [[UInt8]]) -> ArraySlice<[UInt8]>? {
-        guard command.count > 2,
-            CommandDefinition.named(command[0])?.route == .script(byHash: false),
-            let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
-        else { return nil }
-        return command[3..<3 + Int(count)]
+    /// Returns the text of the script that a command of a block calls.
+    package func script(calledBy command: ArgumentVector) -> ArraySlice<UInt8>? {
+        command.definition?.route == .script(byHash: true) ? scripts[command[1]]?[...] : command[1]
     }
 
     /// Returns the database that a valid SELECT selects, and nil for any other command.
-    package static func selectedDatabase(_ command: [[UInt8]]) -> Int? {
-        guard command.count == 2, CommandDefinition.named(command[0])?.route == .select,
+    package static func selectedDatabase(_ command: ArgumentVector) -> Int? {
+        guard command.count == 2, command.definition?.route == .select,
             let number = Int(String(decoding: command[1], as: UTF8.self)),
             (0..<DatabaseKeyPrefix.count).contains(number)
         else { return nil }
@@ -103,25 +104,29 @@ extension Transaction {
                 replies.append(working.keep(reply))
             }
             return .array(replies)
-        case .script(let text, let keys, let arguments):
-            let reply = engine?.run(text, keys: keys, arguments: arguments[...], in: &working)
+        case .script(let text, let call):
+            guard let (keys, arguments) = call.scriptInputs else {
+                preconditionFailure("a script was submitted with an invalid number of keys")
+            }
+            let reply = engine?.run(text[...], keys: keys, arguments: arguments, in: &working)
             return working.keep(reply ?? .error(ScriptError.noEngine))
         }
     }
 
     private func perform(
-        _ command: [[UInt8]], in working: inout TransactionContext, _ engine: (any ScriptEngine)?
+        _ command: ArgumentVector, in working: inout TransactionContext,
+        _ engine: (any ScriptEngine)?
     ) -> CommandReply {
         if let database = Self.selectedDatabase(command) {
             working.database = database
             return .ok
         }
-        guard let keys = Self.scriptKeys(of: command) else { return working.perform(command) }
+        guard let (keys, arguments) = command.scriptInputs, let text = script(calledBy: command)
+        else { return working.perform(command) }
         guard !working.isIncomplete else { return .null }
-        working.isReadOnly = CommandDefinition.named(command[0])?.isWrite != true
+        working.isReadOnly = command.definition?.isWrite != true
         // The engine decides whether the script's writes are kept.
-        return engine?.run(
-            command[1], keys: Array(keys), arguments: command[keys.endIndex...], in: &working)
+        return engine?.run(text, keys: keys, arguments: arguments, in: &working)
             ?? .error(ScriptError.noEngine)
     }
 }

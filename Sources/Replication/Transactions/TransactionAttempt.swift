@@ -44,7 +44,7 @@ struct TransactionAttempt: Sendable {
     var provisional: TransactionRunResult?
     /// The replies of the transaction and of the followers in its group.
     var replies: [CommandReply] = []
-    private(set) var rewrittenCommand: [[UInt8]]?
+    private(set) var rewrittenCommand: ArgumentVector?
     private(set) var messages: [(channel: [UInt8], payload: [UInt8])] = []
 
     private static let maxSearchedSlots = 8

@@ -144,7 +144,7 @@ package struct TransactionExecution: Sendable {
     let replies: [CommandReply]
     let meter: RunMeter
     let messages: [(channel: [UInt8], payload: [UInt8])]
-    let rewrittenCommand: [[UInt8]]?
+    let rewrittenCommand: ArgumentVector?
     /// The size of the chunks that the run took from the local replica.
     let chunkBytes: Int
     /// The distinct keys and chunks to read before the next run. The chunks come last.

@@ -103,7 +103,7 @@ package struct BlockedClients {
         }
         let keys = transaction.keys
         guard keys.count == 1, case .command(let command) = transaction.body,
-            TransactionContext.keyPositions(of: command).count == 1,
+            command.keyPositions.count == 1,
             transaction.tracking == .none, !transaction.onlyReads
         else { return context.emit(.attempt(transaction, request)) }
         if transaction.waitsForZone { context.waitForZone(of: keys[0], beforeReplyingTo: request) }
@@ -197,8 +197,8 @@ package struct BlockedClients {
         guard let client = clients[request], case .command(let command) = client.transaction.body
         else { return }
         var name = client.transaction.onlyReads ? Line.Name.readers : .pop
-        if name == .pop, CommandDefinition.named(command[0])?.group == "stream" {
-            name = .consumerGroup(command[2])
+        if name == .pop, command.definition?.group == "stream" {
+            name = .consumerGroup(Array(command[2]))
         }
         clients[request]?.line = name
         for key in client.keys {

@@ -20,7 +20,8 @@ struct DeferredChunkTests {
         }
         let commands = ["HDEL a field1", "DEL other", "HDEL b field2", "HLEN a"]
         let block = Transaction(
-            .commands(commands.map { $0.split(separator: " ").map { Array($0.utf8) } }))
+            .commands(
+                commands.map { ArgumentVector($0.split(separator: " ").map { Array($0.utf8) }) }))
         func run() -> (reply: CommandReply, missing: TransactionContext.MissingInput?) {
             var context = TransactionContext(
                 values,

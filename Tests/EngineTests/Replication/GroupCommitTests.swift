@@ -13,7 +13,7 @@ struct GroupCommitTests {
     private let cluster = ThreeNodeCluster()
 
     private static func script(_ text: String, _ keys: String...) -> Transaction {
-        Transaction(.script(Array(text.utf8), keys: keys.map { Array($0.utf8) }, arguments: []))
+        Transaction(script: text, keys: keys)
     }
 
     /// A script that increments `hot` and copies the result to `key`, after running `prelude`.

@@ -15,14 +15,13 @@ struct LongRunTests {
     /// Starts a script that sets `a` and `b` and then runs `tail`, as session 100.
     private func start(_ tail: String, on test: TestNode) {
         let text = "redis.call('mset', KEYS[1], 'new', KEYS[2], 'new') \(tail) return 7"
-        let script = Transaction(.script(Array(text.utf8), keys: [[97], [98]], arguments: []))
+        let script = Transaction(script: text, keys: ["a", "b"])
         test.node.run(script, RequestID(session: 100, number: 0))
     }
 
     /// Starts a script as session 101.
     private func read(_ key: String, on test: TestNode) {
-        let text = Array("return redis.call('get', KEYS[1])".utf8)
-        let script = Transaction(.script(text, keys: [Array(key.utf8)], arguments: []))
+        let script = Transaction(script: "return redis.call('get', KEYS[1])", keys: [key])
         test.node.run(script, RequestID(session: 101, number: 0))
     }
 
@@ -76,7 +75,7 @@ struct LongRunTests {
     func waiting() {
         let cluster = ThreeNodeCluster()
         cluster.runsTransactions = false
-        let first = Transaction(.script(Array(Self.long.utf8), keys: [[99]], arguments: []))
+        let first = Transaction(script: Self.long, keys: ["c"])
         cluster.nodes[0].node.run(first, RequestID(session: 99, number: 0))
         pass(20, in: cluster)
         start(Self.long, on: cluster.nodes[0])
@@ -93,8 +92,8 @@ struct LongRunTests {
     func starvedReader() {
         let cluster = ThreeNodeCluster()
         cluster.runsTransactions = false
-        let text = Array("\(Self.long) return redis.call('get', KEYS[1])".utf8)
-        var script = Transaction(.script(text, keys: [[97], [98]], arguments: []))
+        let text = "\(Self.long) return redis.call('get', KEYS[1])"
+        var script = Transaction(script: text, keys: ["a", "b"])
         script.isReadOnly = true
         cluster.nodes[0].node.run(script, RequestID(session: 100, number: 0))
         pass(6000, in: cluster)

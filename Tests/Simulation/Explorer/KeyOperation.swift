@@ -108,8 +108,8 @@ extension KeyOperation {
     /// Returns the request of a call. For `watch` it is the last one.
     func input(_ number: Int, watched: GrepvineVersion) -> Input {
         let (name, other, letter) = (Self.keys[key], Self.keys[1 - key], Self.letter(number))
-        func command(_ name: String, _ arguments: [UInt8]...) -> [[UInt8]] {
-            [Array(name.utf8)] + arguments
+        func command(_ name: String, _ arguments: [UInt8]...) -> ArgumentVector {
+            ArgumentVector([Array(name.utf8)] + arguments)
         }
         var block: Transaction
         switch kind {
@@ -129,7 +129,8 @@ extension KeyOperation {
             block.blockTimeout = .milliseconds(30)
         case .wait, .waitAny:
             let names = kind == .wait ? [name.bytes] : [name.bytes, other.bytes]
-            block = Transaction(.command(command("blpop") + names + [Array("0".utf8)]))
+            block = Transaction(
+                .command(ArgumentVector([Array("blpop".utf8)] + names + [Array("0".utf8)])))
             block.blockTimeout = .seconds(Int64.max)
         case .pipeline:
             block = Transaction(.command(command("append", name.bytes, letter)))

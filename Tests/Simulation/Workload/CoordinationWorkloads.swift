@@ -54,7 +54,7 @@ extension Simulator {
         let number = ledger.history.beginTransfer(to: lists)
         let entry = Array("\(number)".utf8)
         let commands = lists.map {
-            [Array("rpush".utf8), CoordinationWorkloads.lists[$0].bytes, entry]
+            ArgumentVector([Array("rpush".utf8), CoordinationWorkloads.lists[$0].bytes, entry])
         }
         log { "c\(client) \(calls.count) transfer \(number) to \(lists) at n\(machine.index)" }
         send(Transaction(.commands(commands)), .transfer(number), of: client, at: machine)
@@ -62,7 +62,7 @@ extension Simulator {
 
     func readLists(of client: Int, at machine: SimulatedMachine) {
         let commands = CoordinationWorkloads.lists.map { list in
-            [Array("lrange".utf8), list.bytes, Array("0".utf8), Array("-1".utf8)]
+            ArgumentVector([Array("lrange".utf8), list.bytes, Array("0".utf8), Array("-1".utf8)])
         }
         log { "c\(client) \(calls.count) read lists at n\(machine.index)" }
         let number = ledger.history.beginRead()
@@ -87,7 +87,7 @@ extension Simulator {
         log { "c\(client) \(calls.count) \(command) \(count) at n\(machine.index)" }
         let number = ledger.jobs.beginDequeue(count)
         if Bool.random(using: &random) {
-            let pop = [
+            let pop: ArgumentVector = [
                 Array(command.utf8), CoordinationWorkloads.queue.bytes,
                 Array("\(count)".utf8),
             ]

@@ -12,15 +12,15 @@ extension AtomicCommand {
             var command = [Array("zadd".utf8)]
             var index = 1
             while ["NX", "XX", "CH"].contains(try arguments.option(index)) {
-                command.append(try arguments[index])
+                command.append(try arguments.copy(index))
                 index += 1
             }
             guard index < arguments.count, (arguments.count - index) % 3 == 0 else { throw .syntax }
             for index in stride(from: index, to: arguments.count, by: 3) {
                 let point = try point(try arguments[index], try arguments[index + 1])
-                command += [Array(String(point.score).utf8), try arguments[index + 2]]
+                command += [Array(String(point.score).utf8), try arguments.copy(index + 2)]
             }
-            return try setScores(ZAddArguments(command), in: &value, context)
+            return try setScores(ZAddArguments(ArgumentVector(command)), in: &value, context)
         },
         .reads(
             "geodist", -4, "geo", "Returns the distance between two members of a geospatial index."
@@ -29,8 +29,8 @@ extension AtomicCommand {
             let unit = arguments.count > 3 ? try unit(arguments[3]) : 1
             guard arguments.count < 5 else { throw .syntax }
             let set = try TableValue(value, .sortedSet, context)
-            guard let from = try set.score(of: arguments[1]),
-                let to = try set.score(of: arguments[2])
+            guard let from = try set.score(of: arguments.copy(1)),
+                let to = try set.score(of: arguments.copy(2))
             else { return .null }
             let distance = GeoPoint(score: from).distance(to: GeoPoint(score: to))
             return .distance(distance / unit)
@@ -55,13 +55,14 @@ extension AtomicCommand {
         _ value: StoredValue?, _ arguments: CommandArguments, _ context: Context,
         _ reply: (GeoPoint) -> CommandReply
     ) throws(CommandFailure) -> CommandReply {
-        let found = try TableValue(value, .sortedSet, context).elements(named: arguments.rest(1))
+        let found = try TableValue(value, .sortedSet, context).elements(
+            named: arguments.copies(from: 1))
         return .array(
             found.map { $0.map { reply(GeoPoint(score: ScoredMember($0).score)) } ?? .null })
     }
 
     fileprivate static func point(
-        _ longitude: [UInt8], _ latitude: [UInt8]
+        _ longitude: ArraySlice<UInt8>, _ latitude: ArraySlice<UInt8>
     ) throws(CommandFailure) -> GeoPoint {
         guard let longitude = Double(decimal: longitude), let latitude = Double(decimal: latitude)
         else { throw .notFloat }
@@ -76,7 +77,7 @@ extension AtomicCommand {
     }
 
     /// Parses a distance unit and returns its length in metres.
-    fileprivate static func unit(_ argument: [UInt8]) throws(CommandFailure) -> Double {
+    fileprivate static func unit(_ argument: ArraySlice<UInt8>) throws(CommandFailure) -> Double {
         switch String(decoding: argument.prefix(3), as: UTF8.self).lowercasedKeyword {
         case "m": return 1
         case "km": return 1000
@@ -96,7 +97,8 @@ extension TransactionContext {
             write: false, traits: .returnsSelection
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            try search(&transaction, arguments[1], try GeoSearch(arguments, from: 2, stores: false))
+            try search(
+                &transaction, arguments.copy(1), try GeoSearch(arguments, from: 2, stores: false))
         },
         .multiKey(
             "geosearchstore", -8, (1, 2, 1), "geo",
@@ -106,8 +108,8 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             var query = try GeoSearch(arguments, from: 3, stores: true)
             guard query.replyOptions.isEmpty else { throw .syntax }
-            query.target = try arguments[1]
-            return try search(&transaction, arguments[2], query)
+            query.target = try arguments.copy(1)
+            return try search(&transaction, arguments.copy(2), query)
         },
         radius("georadius", isByMember: false, write: true),
         radius("georadius_ro", isByMember: false, write: false),
@@ -126,7 +128,7 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             var search = GeoSearch()
             if isByMember {
-                search.member = try arguments[2]
+                search.member = try arguments.copy(2)
             } else {
                 search.centre = try AtomicCommand.point(arguments[2], arguments[3])
             }
@@ -134,7 +136,7 @@ extension TransactionContext {
             search.unit = try AtomicCommand.unit(arguments[position + 1])
             search.shape = .circle(radius: try GeoSearch.length(arguments[position]) * search.unit)
             try search.parse(arguments, from: position + 2, isGeoSearch: false, stores: write)
-            return try Self.search(&transaction, arguments[1], search)
+            return try Self.search(&transaction, arguments.copy(1), search)
         }
     }
 
@@ -201,11 +203,11 @@ extension GeoSearch {
             case "STORE" where mayStore, "STOREDIST" where mayStore:
                 index += 1
                 guard index < arguments.count else { throw .syntax }
-                (target, storesDistances) = (try arguments[index], option == "STOREDIST")
+                (target, storesDistances) = (try arguments.copy(index), option == "STOREDIST")
             case "STOREDIST" where stores: storesDistances = true
             case "FROMMEMBER" where isGeoSearch:
                 index += 1
-                member = try arguments[index]
+                member = try arguments.copy(index)
             case "FROMLONLAT" where isGeoSearch:
                 centre = try AtomicCommand.point(try arguments[index + 1], try arguments[index + 2])
                 index += 2
@@ -231,7 +233,7 @@ extension GeoSearch {
         }
     }
 
-    static func length(_ argument: [UInt8]) throws(CommandFailure) -> Double {
+    static func length(_ argument: ArraySlice<UInt8>) throws(CommandFailure) -> Double {
         guard let length = Double(decimal: argument) else {
             throw CommandFailure(text: "ERR need numeric radius")
         }

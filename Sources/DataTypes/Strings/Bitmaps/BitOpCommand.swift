@@ -18,10 +18,10 @@ extension TransactionContext {
         guard operation != "NOT" || arguments.count == 4 else {
             throw CommandFailure(text: "ERR BITOP NOT must be called with a single source key.")
         }
-        try transaction.prepare(arguments.rest(2).map { GrepvineKey($0) })
-        try transaction.prepare(inputs: Array(arguments.rest(3)))
+        try transaction.prepare(arguments.copies(from: 2).map { GrepvineKey($0) })
+        try transaction.prepare(inputs: arguments.copies(from: 3))
         var values: [[UInt8]] = []
-        for key in arguments.rest(3) {
+        for key in arguments.copies(from: 3) {
             values.append(
                 try AtomicCommand.stringValue(try transaction.value(of: key))?.bytes ?? [])
         }
@@ -39,7 +39,7 @@ extension TransactionContext {
             }
         }
         result.pad(to: count)
-        try transaction.set(try arguments[2], to: result.isEmpty ? nil : StoredValue(result))
+        try transaction.set(try arguments.copy(2), to: result.isEmpty ? nil : StoredValue(result))
         return .count(result.count)
     }
 

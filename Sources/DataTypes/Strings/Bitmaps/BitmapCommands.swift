@@ -8,7 +8,7 @@ extension AtomicCommand {
             "Sets or clears the bit at an offset and returns its previous value.", work: .padToBit
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let offset = try bitOffset(arguments[1], context)
+            let offset = try bitOffset(arguments.copy(1), context)
             guard let bit = Int64(decimal: try arguments[2]), bit == 0 || bit == 1 else {
                 throw CommandFailure(text: "ERR bit is not an integer or out of range")
             }
@@ -23,7 +23,7 @@ extension AtomicCommand {
             "Returns the bit at an offset, or 0 beyond the end of the string.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let offset = try bitOffset(arguments[1], context)
+            let offset = try bitOffset(arguments.copy(1), context)
             return .integer(
                 Int64(Bitmap(try stringValue(value)?.bytes ?? []).read(offset, width: 1)))
         },
@@ -132,8 +132,8 @@ extension AtomicCommand {
                 continue
             }
             guard ["GET", "SET", "INCRBY"].contains(option) else { throw .syntax }
-            let type = try BitFieldType(try arguments[index + 1])
-            let offset = try bitFieldOffset(arguments[index + 2], type, context)
+            let type = try BitFieldType(try arguments.copy(index + 1))
+            let offset = try bitFieldOffset(arguments.copy(index + 2), type, context)
             let old = type.number(bitmap.read(offset, width: type.width))
             index += 3
             guard option != "GET" else {

@@ -185,26 +185,26 @@ extension TransactionContext {
             "Returns the approximate cardinality of the union of HyperLogLogs.", write: false
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            .integer(try merged(&transaction, arguments.rest(1)).estimate)
+            .integer(try merged(&transaction, arguments.copies(from: 1)).estimate)
         },
         .multiKey(
             "pfmerge", -2, (1, -1, 1), "hyperloglog",
             "Merges HyperLogLogs into the destination key.", access: (.readWrite, .read)
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            let sum = try merged(&transaction, arguments.rest(1))
-            var value = try transaction.value(of: try arguments[1]) ?? StoredValue([])
+            let sum = try merged(&transaction, arguments.copies(from: 1))
+            var value = try transaction.value(of: try arguments.copy(1)) ?? StoredValue([])
             value.bytes = sum.encoded()
-            try transaction.set(try arguments[1], to: value)
+            try transaction.set(try arguments.copy(1), to: value)
             return .ok
         },
     ]
 
     private static func merged(
-        _ transaction: inout TransactionContext, _ keys: ArraySlice<[UInt8]>
+        _ transaction: inout TransactionContext, _ keys: [[UInt8]]
     ) throws(CommandFailure) -> HyperLogLog {
         // A sparse HyperLogLog is short, but all of its registers are merged.
-        try transaction.prepare(inputs: Array(keys), minCount: 64)
+        try transaction.prepare(inputs: keys, minCount: 64)
         var sum = HyperLogLog()
         for key in keys {
             if let other = try AtomicCommand.hyperLogLog(try transaction.value(of: key)) {
@@ -224,7 +224,9 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             var hasChanged = value == nil
             var updated = try hyperLogLog(value) ?? HyperLogLog()
-            for element in arguments.rest(1) where updated.add(element) { hasChanged = true }
+            for element in arguments.copies(from: 1) where updated.add(element) {
+                hasChanged = true
+            }
             guard hasChanged else { return .flag(false) }
             value = StoredValue(updated.encoded(), expiry: value?.expiry)
             return .flag(true)

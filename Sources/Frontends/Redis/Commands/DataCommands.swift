@@ -57,11 +57,11 @@ enum DataCommands {
         let mayRepeat = isRandom || definition.elements == .values
         return submitting { client, arguments, node in
             if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: node) {
-                return PendingCommand(Transaction(.command(arguments.map { Array($0) })))
+                return PendingCommand(Transaction(.command(ArgumentVector(arguments))))
             }
             let command =
                 arguments.count == 2
-                ? withoutArguments : AtomicCommand(named: withoutArguments.arguments[0], arguments)
+                ? withoutArguments : AtomicCommand(droppingKeyOf: arguments)
             // Only a round gives a complex path its own time slice.
             // A tracked read fetches the root first, and is repeated if it needs chunks.
             let needsPaxos =
@@ -97,12 +97,12 @@ enum DataCommands {
 
     /// Runs a write of one key as an atomic command.
     static func write(_ client: RedisConnection, _ arguments: RESPArguments) -> PendingCommand {
-        let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
-        let command = AtomicCommand(named: name, arguments)
         guard !client.state.needsOwnVersions else {
-            let transaction = Transaction(.command(arguments.map { Array($0) }))
-            return PendingCommand(transaction, command.writeFormat)
+            let command = ArgumentVector(arguments)
+            let format = AtomicCommand(command.droppingKey()).writeFormat
+            return PendingCommand(Transaction(.command(command)), format)
         }
+        let command = AtomicCommand(droppingKeyOf: arguments)
         return PendingCommand(.atomic(command), command.writeFormat)
     }
 
@@ -120,10 +120,10 @@ enum DataCommands {
         guard separate.requestCount > 1,
             separate.requestCount <= node.context.limits.maxTransactionKeys,
             level != .one,
-            arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
+            arguments.size <= maxAtomicWriteSize,
             !node.context.configuration.plantedBugs.contains(.separateWrites)
         else { return separate }
-        var transaction = Transaction(.command(arguments.map { Array($0) }))
+        var transaction = Transaction(.command(ArgumentVector(arguments)))
         transaction.writeLevel = level == .all ? .all : .quorum
         return PendingCommand(transaction)
     }
@@ -131,7 +131,7 @@ enum DataCommands {
     /// Returns a handler that runs a multi-key or blocking command as a transaction.
     private static func multiKeyHandler(of command: CommandDefinition) -> RESPCommandSpec.Handler {
         submitting { (_, arguments, _) throws(CommandFailure) in
-            let argv = arguments.map { Array($0) }
+            let argv = ArgumentVector(arguments)
             var transaction = Transaction(.command(argv))
             transaction.blockTimeout = try blockingTimeout(command.blocking, argv)
             return PendingCommand(
@@ -142,7 +142,7 @@ enum DataCommands {
     /// Parses the timeout of a blocking command. Returns nil if the command does not block; a
     /// timeout of 0 blocks indefinitely.
     fileprivate static func blockingTimeout(
-        _ blocking: CommandDefinition.BlockingTimeout, _ argv: [[UInt8]]
+        _ blocking: CommandDefinition.BlockingTimeout, _ argv: ArgumentVector
     ) throws(CommandFailure) -> Duration? {
         var text = argv[1]
         var unit = 1000.0
@@ -170,7 +170,7 @@ enum DataCommands {
 
 extension CommandDefinition {
     /// Whether a call asks to wait for data, even with an invalid timeout.
-    func blocks(_ command: [[UInt8]]) -> Bool {
+    func blocks(_ command: ArgumentVector) -> Bool {
         guard blocking != .never else { return false }
         do { return try DataCommands.blockingTimeout(blocking, command) != nil } catch {
             return true

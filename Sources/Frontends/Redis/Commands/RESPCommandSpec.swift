@@ -65,21 +65,24 @@ struct RESPCommandSpec: Sendable {
         }
     }()
 
-    private static let byName = Dictionary(uniqueKeysWithValues: table.map { ($0.name, $0) })
+    private static let index = CommandIndex(table.map(\.definition))
 
     /// Returns the table index of a command. The command must exist.
     static func number(of name: String) -> Int {
-        guard let spec = byName[name] else { preconditionFailure("\(name) is not a command") }
-        return spec.number
+        guard let number = index.position(of: CommandID(name)) else {
+            preconditionFailure("\(name) is not a command")
+        }
+        return number
+    }
+
+    static func named(_ id: CommandID) -> RESPCommandSpec? {
+        index.position(of: id).map { table[$0] }
     }
 
     /// Looks up a command by its case-insensitive name.
     static func named(_ name: UnsafeRawBufferPointer) -> RESPCommandSpec? {
-        guard name.count <= 24 else { return nil }
-        return byName[String(decoding: name, as: UTF8.self).lowercasedKeyword]
+        named(CommandID(name.bytes))
     }
-
-    static func named(_ name: [UInt8]) -> RESPCommandSpec? { name.withUnsafeBytes { named($0) } }
 
     // MARK: - Metadata
 

@@ -36,26 +36,29 @@ enum ScriptingCommands {
         _ client: RedisConnection, _ command: CommandDefinition,
         _ arguments: RESPArguments, _ node: Node
     ) throws(CommandFailure) -> PendingCommand {
-        guard node.context.scriptEngine != nil, let keys = Int64(decimal: Array(arguments[2])),
-            keys >= 0,
-            keys <= arguments.count - 3,
+        // Calls that wait share the text in the cache.
+        var buffer = CommandBuffer(
+            count: arguments.count, size: arguments.size - arguments[1].count)
+        for (index, argument) in arguments.enumerated() {
+            if index == 1 { buffer.append(ArraySlice()) } else { buffer.append(argument) }
+        }
+        let call = buffer.last
+        guard node.context.scriptEngine != nil, call.scriptInputs != nil,
             let text = command.route == .script(byHash: true)
                 ? node.scripts[String(argument: arguments[1])]
                 : node.scripts.source(arguments[1])
         else {
-            throw CommandFailure(text: error(forCall: arguments.map { Array($0) }, node))
+            throw CommandFailure(text: error(forCall: call, node))
         }
-        let isReadOnly = !command.isWrite || forbidsWrites(text)
-        let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
-        let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
-        var transaction = Transaction(.script(text, keys: names, arguments: values))
+        let isReadOnly = !command.isWrite || forbidsWrites(text[...])
+        var transaction = Transaction(.script(text, call: call))
         (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
         return PendingCommand(transaction)
     }
 
     /// Returns the error for a call of a script that cannot run: the node has no engine, the number
     /// of keys is invalid or, failing that, the digest is unknown.
-    static func error(forCall command: [[UInt8]], _ node: Node) -> String {
+    static func error(forCall command: ArgumentVector, _ node: Node) -> String {
         guard node.context.scriptEngine != nil else { return ScriptError.noEngine }
         guard let keys = Int64(decimal: command[2]), keys >= 0 else {
             return "ERR value is not an integer or out of range"
@@ -66,7 +69,7 @@ enum ScriptingCommands {
     }
 
     /// Returns true if the script's shebang line has the `no-writes` flag.
-    static func forbidsWrites(_ text: [UInt8]) -> Bool {
+    static func forbidsWrites(_ text: ArraySlice<UInt8>) -> Bool {
         guard text.starts(with: "#!".utf8) else { return false }
         let line = text.prefix { $0 != UInt8(ascii: "\n") }
         return String(decoding: line, as: UTF8.self).split { " =,".contains($0) }

@@ -50,19 +50,13 @@ enum TransactionCommands {
                 client, "ERR \(spec.name.uppercasedKeyword) is not allowed in transactions", &output
             )
         }
-        let argv = arguments.map { Array($0) }
-        let size = argv.reduce(0) { $0 + $1.count + 16 }
+        let size = arguments.size + 16 * arguments.count
         let limit = node.context.limits.maxCommandSize
         guard (client.state.multiState?.bytes ?? 0) + size <= limit else {
             return rejectAndAbort(
                 client, "ERR transaction exceeds the limit of \(limit) bytes", &output)
         }
-        client.state.multiState?.commands.append(argv)
-        client.state.multiState?.bytes += size
-        client.state.multiState?.footprint += size + 40 * (argv.count + 1)
-        if let database = Transaction.selectedDatabase(argv) {
-            client.state.multiState?.database = database
-        }
+        client.state.multiState?.append(arguments, size: size)
         client.reply(&output) { $0.appendSimpleString("QUEUED") }
     }
 
@@ -128,17 +122,18 @@ enum TransactionCommands {
             return client.reply(
                 error: "EXECABORT Transaction discarded because of previous errors.", &output)
         }
-        if let error = client.gate.refusal(ofQueued: multiState.commands, node: node) {
+        let commands = multiState.queued.commands()
+        if let error = client.gate.refusal(ofQueued: commands, node: node) {
             return client.reply(error: error, &output)
         }
         // Abort unless WATCH obtained a version for every key.
         guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
             return client.reply(&output) { $0.appendNullArray(client.state.version) }
         }
-        guard !multiState.commands.isEmpty || watched != nil else {
+        guard !commands.isEmpty || watched != nil else {
             return client.reply(&output) { $0.appendArrayHeader(0) }
         }
-        if let (key, atomicCommands) = singleKeyCommands(of: multiState),
+        if let (key, atomicCommands) = singleKeyCommands(of: commands),
             watched.map({ $0.keys == [key] && $0.versions[0].removalBound == nil })
                 ?? client.mayStart(on: key, node),
             !client.state.needsOwnVersions || !atomicCommands.contains(where: \.mayWrite)
@@ -148,11 +143,11 @@ enum TransactionCommands {
             let id = client.reserveReply(.nullableArray, size: multiState.bytes)
             return client.submit(.atomic(key, atomicCommand), id, node: node)
         }
-        let plan = ExecPlan(multiState.commands, node: node)
+        let plan = ExecPlan(commands, node: node)
         guard !plan.dataCommands.isEmpty || watched != nil else {
             return client.finishExec(plan, replies: [], node: node, output: &output)
         }
-        var transaction = Transaction(.commands(plan.dataCommands))
+        var transaction = plan.transaction
         transaction.database = client.state.database
         // The first WATCH of a key covers the later ones.
         let versions = zip(watched?.keys ?? [], watched?.versions ?? [])
@@ -163,24 +158,21 @@ enum TransactionCommands {
 
     /// Returns the key and the atomic commands if all queued commands operate on the same single
     /// key, otherwise nil.
-    private static func singleKeyCommands(of multiState: MultiState) -> (
+    private static func singleKeyCommands(of commands: [ArgumentVector]) -> (
         GrepvineKey, [AtomicCommand]
     )? {
-        guard multiState.commands.count <= maxSingleKeyCommands else { return nil }
-        var key: [UInt8]?
-        var atomicCommands: [AtomicCommand] = []
+        guard commands.count <= maxSingleKeyCommands else { return nil }
         var reads = 0
-        for command in multiState.commands {
-            guard let definition = CommandDefinition.named(command[0]),
-                definition.isAtomic(arguments: command.count), command[1] == key ?? command[1]
+        for command in commands {
+            guard let definition = command.definition,
+                definition.isAtomic(arguments: command.count), command[1] == commands[0][1]
             else { return nil }
-            key = command[1]
-            atomicCommands.append(AtomicCommand([definition.nameBytes] + command[2...]))
             if !definition.isWrite || definition.traits.contains(.readsBack) {
                 reads += definition.elements == .values ? command.count - 2 : 1
             }
         }
-        return reads <= maxSingleKeyReads ? key.map { (GrepvineKey($0), atomicCommands) } : nil
+        guard reads <= maxSingleKeyReads, let first = commands.first else { return nil }
+        return (GrepvineKey(Array(first[1])), commands.map { AtomicCommand($0.droppingKey()) })
     }
 
     /// A block that can return its key's value more often runs as a transaction, whose reply need
@@ -188,4 +180,15 @@ enum TransactionCommands {
     private static let maxSingleKeyReads = 2
     /// A longer block runs as a transaction, which has a time limit.
     private static let maxSingleKeyCommands = 32
+}
+
+extension MultiState {
+    /// Queues a command that counts as `size` bytes.
+    fileprivate mutating func append(_ arguments: RESPArguments, size: Int) {
+        queued.begin(count: arguments.count)
+        for argument in arguments { queued.append(argument) }
+        bytes += size
+        footprint += size + 40 * (arguments.count + 1)
+        database = Transaction.selectedDatabase(queued.last) ?? database
+    }
 }

@@ -171,7 +171,13 @@ extension Request {
             let level = try reader.readConsistency()
             self = .expire(key, try reader.readExpiration(), level)
         case .atomic:
-            self = .atomic(try reader.readKey(), AtomicCommand(try Self.readCommand(from: &reader)))
+            let key = try reader.readKey()
+            let command = AtomicCommand(try Self.readCommand(from: &reader))
+            // The validator cannot count the arguments inside a batch.
+            guard command.argumentCount <= MsgpackValidator.defaultLimit else {
+                throw .mismatch(expected: .array)
+            }
+            self = .atomic(key, command)
         case .commands:
             let commands = try reader.readList(Self.readCommand)
             self = .commands(commands, isTransaction: try reader.readBool())
@@ -210,9 +216,12 @@ extension Request {
     }
 
     private static func readCommand(from reader: inout MsgpackReader) throws(MsgpackError)
-        -> [[UInt8]]
+        -> ArgumentVector
     {
-        try reader.readList { (reader) throws(MsgpackError) in try reader.readBytes() }
+        let count = try reader.readArrayCount()
+        var buffer = CommandBuffer(count: count, size: 64)
+        for _ in 0..<count { buffer.append(try reader.readSlice()) }
+        return buffer.last
     }
 
     private static func readSet(from reader: inout MsgpackReader) throws(MsgpackError) -> Request {
