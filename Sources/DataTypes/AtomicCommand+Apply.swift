@@ -64,7 +64,7 @@ extension AtomicCommand {
         systemCommands + computeCommands + [
             .hidden(batchName, traits: .editsInPlace, batchHandler),
             .hidden(CollectionUpload.commandName, uploadHandler),
-            trimmedEntryRemoval, blockingAttempt, putBack,
+            chunkRewrite, blockingAttempt, putBack,
         ]
 
     /// Whether the command can modify the value. A write command may still turn out to change

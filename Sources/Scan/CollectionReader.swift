@@ -13,6 +13,8 @@ struct CollectionReader {
         let offset: Int
         /// The key of the chunk that holds the lines, or nil if the collection's own record does.
         let chunk: GrepvineKey?
+        /// Those of the lines that the root adds to the chunk.
+        let addedLines: [UInt8]
     }
 
     let key: GrepvineKey
@@ -42,7 +44,8 @@ struct CollectionReader {
             let name = layout.chunkNames(in: index..<index + 1).first
             let lines = line..<line + layout.lineCount(ofPart: index)
             let chunk = name.map { InternalKey.chunk($0, of: key) }
-            parts.append(Part(lines: lines, offset: offset, chunk: chunk))
+            let added = layout.addedLines(ofPart: index)
+            parts.append(Part(lines: lines, offset: offset, chunk: chunk, addedLines: added))
             guard let size = layout.byteCount(ofPart: index) ?? text(index, &locator)?.count
             else { return nil }
             (line, offset) = (lines.upperBound, offset + size)

@@ -51,7 +51,8 @@ struct CollectionSearch {
     /// one that the summary counts, there is a hit even without matching lines.
     ///
     /// - Parameter count: Receives each selected document, if the query counts by a JSON path.
-    /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
+    /// - Parameter candidates: The keys of the only chunks whose stored lines may match, or nil to
+    ///   search all.
     mutating func run(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<GrepvineKey>?,
         into hits: inout HitList,
@@ -62,7 +63,8 @@ struct CollectionSearch {
         for index in reader.parts.indices where hit.matchingLines < limit {
             let part = reader.parts[index]
             if part.lines.upperBound - 1 <= resumeLine { continue }
-            if let chunk = part.chunk, candidates?.contains(chunk) == false { continue }
+            let isRuledOut = part.chunk.map { candidates?.contains($0) == false } ?? false
+            if isRuledOut, !mayMatch(part.addedLines, &matcher) { continue }
             guard let decoded = decode(index, &matcher, &locator) else { return false }
             select(from: decoded, of: part, upTo: limit, &matcher, count)
             if selectedBytes > Self.maxSelectedBytes { break }
@@ -83,6 +85,16 @@ struct CollectionSearch {
         else { return false }
         hits.append(reader.key, version: reader.version, hit, block: block)
         return true
+    }
+
+    /// Returns false if none of some encoded lines can match.
+    private func mayMatch(_ lines: [UInt8], _ matcher: inout LineMatcher) -> Bool {
+        guard !lines.isEmpty else { return false }
+        guard let prefilter = matcher.elementPrefilter else { return true }
+        return lines.withUnsafeBytes {
+            prefilter.first(in: $0, from: 0, to: $0.count) != nil
+                || query.decodesValues && ValueForms(ofStoredElements: $0) != .plain
+        }
     }
 
     /// Decodes a part. Returns nil if its chunk is missing or the search was stopped.

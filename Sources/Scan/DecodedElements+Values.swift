@@ -35,7 +35,7 @@ extension DecodedElements {
 extension RecordView {
     /// Probes the value for the forms that a search has to consider.
     var valueForms: ValueForms {
-        if contentType.isChunkedTable || contentType == .chunkByName { return .plain }
+        if contentType == .chunkByName { return .plain }
         return holdsElements ? ValueForms(ofStoredElements: value) : ValueForms(of: value)
     }
 

@@ -11,6 +11,8 @@ private struct Keyspace {
     private(set) var records: [GrepvineKey: StoredValue] = [:]
     /// The number of chunks that the last command has loaded.
     private(set) var loadedChunks = 0
+    /// The number of chunks that have been written, and the size of all written records.
+    private(set) var written = (chunks: 0, bytes: 0)
     private var writes: UInt64 = 0
 
     init(chunkSize: Int) { self.chunkSize = chunkSize }
@@ -40,7 +42,7 @@ private struct Keyspace {
         }
     }
 
-    private mutating func write(_ value: StoredValue?, to key: GrepvineKey) {
+    mutating func write(_ value: StoredValue?, to key: GrepvineKey) {
         writes += 1
         let version = GrepvineVersion(clock: HybridTimestamp(rawValue: writes), origin: 7)
         let split = value.flatMap { ChunkedWrite($0, of: key, under: version, size: chunkSize) }
@@ -48,6 +50,9 @@ private struct Keyspace {
         records[key] = (split?.value ?? value).map {
             StoredValue($0.bytes, $0.contentType, expiry: $0.expiry)
         }
+        let sizes = split?.chunks.map(\.text.count) ?? []
+        written.chunks += sizes.count
+        written.bytes += sizes.reduce(records[key]?.bytes.count ?? 0, +)
     }
 
     /// The contents of the clients' keys, without the order of hashes and sets.
@@ -79,7 +84,8 @@ private struct Keyspace {
         let commands = [
             "xgroup create stream group 0", "xreadgroup group group me count 50 streams stream >",
             "sadd few m1 m70 other", "zadd zfew 5 m1 6 m70 7 other", "set text 10",
-            "pfadd counter a",
+            "pfadd counter a", "hset hash f70 7", "hdel hash f3", "srem set m3", "sadd set extra",
+            "zadd zset 33 m70", "zrem zset m3", "zrem names m71", "zrem places m3",
         ]
         for command in commands { _ = run(command) }
     }
@@ -180,6 +186,10 @@ struct CollectionFormTests {
                     false, true,
                 ])
         }
+        for key in ["hash", "set", "zset", "names", "places"] {
+            let root = Self.forms[1].records[GrepvineKey(key)]?.bytes ?? []
+            #expect(!RootRecord.patches(in: root).isEmpty, "\(key)")
+        }
     }
 
     @Test(
@@ -240,6 +250,66 @@ struct CollectionFormTests {
         var keyspace = Self.large
         #expect(!keyspace.run(command).text().hasPrefix("ERR"))
         #expect(keyspace.loadedChunks <= 9 && keyspace.records.count > 400)
+    }
+
+    @Test(
+        "most changes of a large table write no chunk, and a batch writes few bytes for each",
+        .long,
+        arguments: [("hset", 1), ("sadd", 1), ("zadd", 3)])
+    func writtenBytes(_ name: String, chunksChanged: Int) {
+        var keyspace = Keyspace(chunkSize: ChunkedWrite.defaultChunkSize)
+        var random = SeededGenerator(seed: 7)
+        func change(_ number: Int) -> [[UInt8]] {
+            let value = "\(Int.random(in: 100_000..<200_000, using: &random))"
+            let member = "member:\(100_000 + number)"
+            let words =
+                ["hset": [member, value], "zadd": [value, member]][name] ?? [member + value]
+            return words.map { Array($0.utf8) }
+        }
+        let command = [Array(name.utf8), Array("key".utf8)]
+        _ = keyspace.run([command + (0..<10_000).flatMap(change)])
+        for (batch, count, maxBytes) in [(1, 600, 14_000), (50, 20, 1200)] {
+            let before = keyspace.written
+            for _ in 0..<count {
+                let numbers = (0..<batch).map { _ in Int.random(in: 0..<10_000, using: &random) }
+                _ = keyspace.run(numbers.map { command + change($0) })
+            }
+            let changes = batch * count * chunksChanged
+            #expect((1...changes / 6).contains(keyspace.written.chunks - before.chunks))
+            #expect(keyspace.written.bytes - before.bytes < changes * maxBytes)
+        }
+    }
+
+    @Test("a field with an empty name is not taken for a dropped chunk")
+    func emptyName() {
+        var keyspace = Self.forms[1]
+        let roots = ["a", "b"].map { value in
+            _ = keyspace.run([["hset", "hash", "", value].map { Array($0.utf8) }])
+            return keyspace.records["hash"]?.bytes ?? []
+        }
+        let dropped = RootRecord.chunkNames(in: roots[0], missingFrom: roots[1])
+        let (old, new) = (RootRecord.chunkNames(in: roots[0]), RootRecord.chunkNames(in: roots[1]))
+        #expect(dropped == old.filter { !new.contains($0) })
+    }
+
+    @Test("rewriting a chunk drops the lines that its patch removes", arguments: ["hash", "zset"])
+    func rewrite(_ key: String) throws {
+        var keyspace = Self.forms[1]
+        var root = try #require(keyspace.records[GrepvineKey(key)])
+        let names = root.chunksToRewrite(at: GrepvineTime(milliseconds: 0))
+        root.chunks = ChunkCache { [records = keyspace.records] in
+            records[InternalKey.chunk($0, of: GrepvineKey(key))]?.bytes
+        }
+        var (value, context): (StoredValue?, _) = (root, AtomicCommand.Context.inspection)
+        context.chunkSize = keyspace.chunkSize
+        for name in names {
+            #expect(AtomicCommand.rewrite(ofChunk: name).apply(to: &value, context) == .ok)
+        }
+        keyspace.write(value, to: GrepvineKey(key))
+        let new = try #require(keyspace.records[GrepvineKey(key)])
+        #expect(!names.isEmpty && new.chunksToRewrite(at: GrepvineTime(milliseconds: 0)) == [])
+        #expect(RootRecord.chunkNames(in: root.bytes, missingFrom: new.bytes) == names)
+        #expect(keyspace.contents == Self.forms[1].contents)
     }
 
     @Test("the cells of a geospatial search contain every point of its shape", .long)

@@ -269,6 +269,25 @@ struct CollectionSearchTests {
         #expect(try Self.lines(GrepQuery(""), fixture).count == 2 * (count - 1))
     }
 
+    @Test("a change that is only in the root is searched", arguments: ["set", "hash", "zset"])
+    func patchedChunks(_ type: String) throws {
+        let encoded = #"{"name":"Zo\u00eb"}"#
+        let (removal, name) =
+            ["set": ("SREM", "gone"), "hash": ("HDEL", "f0")][type] ?? ("ZREM", "gone")
+        var commands = Self.store(["gone"] + Self.filler(1000), as: type) + [[removal, "c", name]]
+        for (index, element) in ["needle", encoded].enumerated() {
+            let words = ["set": ["SADD", "c"], "hash": ["HSET", "c", "new\(index)"]][type]
+            commands.append((words ?? ["ZADD", "c", "\(100 + 100 * index)"]) + [element])
+        }
+        let fixture = Self.fixture(commands)
+        let root = String(decoding: try Self.text(in: fixture).root.value, as: UTF8.self)
+        try #require(root.contains("needle") && root.contains("u00eb"))
+        #expect(try Self.lines(GrepQuery("needle"), fixture).count == 1)
+        #expect(try Self.lines(GrepQuery("Zoë"), fixture).count == 1)
+        #expect(try Self.lines(GrepQuery("gone"), fixture) == [])
+        #expect(try Self.lines(GrepQuery("number"), fixture).count == 1000)
+    }
+
     @Test("the index skips the chunks that cannot match")
     func skipsChunks() throws {
         let fixture = Self.fixture(Self.store(["needle"] + Self.filler(3000), as: "set"))

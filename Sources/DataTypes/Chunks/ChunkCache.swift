@@ -70,6 +70,8 @@ package final class ChunkCache: @unchecked Sendable {
 struct LoadedChunks {
     private let cache: ChunkCache?
     private(set) var isComplete = true
+    /// Whether a patch did not fit its chunk, as is also the case if that is missing.
+    var isCorrupt = false
 
     init(_ cache: ChunkCache?) { self.cache = cache }
 
@@ -82,6 +84,7 @@ struct LoadedChunks {
 
     func requireLoaded() throws(CommandFailure) {
         guard isComplete else { throw .missingInput }
+        guard !isCorrupt else { throw .corruptChunks }
     }
 }
 

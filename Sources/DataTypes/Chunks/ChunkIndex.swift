@@ -6,15 +6,21 @@ import GrepvineDistCore
 /// A chunk is either *stored*, and known only by its line in the root record, or *unstored*, with
 /// its text in memory. A change makes a chunk unstored, and edits its text in place. A collection
 /// that is not chunked is a single unstored chunk, so the same code serves every size.
+///
+/// The chunk of a hash, set or sorted set keeps its name while its changes fit into a `ChunkPatch`.
+/// Its text, element count and size always include the patch.
 struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// A chunk has no references, so that thousands of them are quick to parse and to copy.
     struct Chunk: Equatable, Sendable {
         fileprivate(set) var elements: Int
         fileprivate(set) var bytes: Int
         /// The byte range of a stored chunk's line in the root record. The line has the name,
-        /// element count, size and any lower bound, each preceded by a tab.
+        /// element count, size and any lower bound, each preceded by a tab. If the chunk has a
+        /// patch, a plus sign and the length of the patch follow the size.
         fileprivate var line = 0..<0
         fileprivate var boundStart = 0
+        /// The byte range of a stored chunk's patch in the root record.
+        fileprivate var patch = 0..<0
         /// The chunk's position in `unstored`, or -1.
         fileprivate var slot = -1
     }
@@ -24,6 +30,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         var bound: [UInt8]
         /// The name of the stored chunk that this one replaces, if any.
         var origin: [UInt8]?
+        /// The difference from `origin`, or nil if the text is to be stored as a new chunk.
+        var patch: ChunkPatch?
         var name: [UInt8] = []
     }
 
@@ -43,7 +51,11 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
 
     func isNew(_ index: Int) -> Bool { chunks[index].slot >= 0 }
 
-    var hasNewChunks: Bool { !unstored.isEmpty && chunks.contains { $0.slot >= 0 } }
+    var hasNewChunks: Bool { !unstored.isEmpty && chunks.contains(where: needsName) }
+
+    private func needsName(_ chunk: Chunk) -> Bool {
+        chunk.slot >= 0 && unstored[chunk.slot].patch == nil
+    }
 
     var hasStoredChunks: Bool { chunks.contains { $0.slot < 0 } }
 
@@ -53,6 +65,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     private func name(_ index: Int) -> [UInt8] {
         Array(record[chunks[index].line.dropFirst()].prefix { $0 != Codec.tab })
     }
+
+    /// Returns the patch of a stored chunk; nil if it is malformed.
+    func patch(_ index: Int) -> ChunkPatch? { ChunkPatch(record[chunks[index].patch]) }
 
     /// Returns the encoded lower bound of a chunk.
     func bound(_ index: Int) -> ArraySlice<UInt8> {
@@ -131,7 +146,11 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// Returns the lines of a chunk, or no bytes if the chunk does not exist or is missing.
     func text(_ index: Int, _ loaded: inout LoadedChunks) -> [UInt8] {
         guard index < chunks.count else { return [] }
-        return isNew(index) ? unstored[chunks[index].slot].text : loaded.text(of: name(index))
+        guard !isNew(index) else { return unstored[chunks[index].slot].text }
+        let stored = loaded.text(of: name(index))
+        if let text = patch(index)?.applied(to: stored) { return text }
+        loaded.isCorrupt = true
+        return []
     }
 
     func text(_ index: Int, _ cache: ChunkCache?) throws(CommandFailure) -> [UInt8] {
@@ -144,13 +163,32 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// Returns the lines of the only chunk, unless there are more or it would have to be loaded.
     func onlyText(_ cache: ChunkCache?) -> [UInt8]? {
         guard chunks.count == 1 else { return chunks.isEmpty ? [] : nil }
-        return isNew(0) ? unstored[chunks[0].slot].text : cache?.text(of: name(0))
+        guard !isNew(0) else { return unstored[chunks[0].slot].text }
+        return cache?.text(of: name(0)).flatMap { patch(0)?.applied(to: $0) }
+    }
+
+    /// Returns the line of the named element in a chunk, and its byte range there.
+    func line(of name: [UInt8], in index: Int, _ cache: ChunkCache?) throws(CommandFailure)
+        -> (range: Range<Int>, text: ArraySlice<UInt8>)?
+    {
+        guard index < chunks.count, !chunks[index].patch.isEmpty else {
+            let text = try text(index, cache)
+            return Codec.line(of: name, in: text).map { ($0, text[$0]) }
+        }
+        guard let stored = cache?.require(self.name(index)) else { throw .missingInput }
+        guard let patch = patch(index), patch.fits(stored) else { throw .corruptChunks }
+        return patch.line(of: name, in: stored)
+    }
+
+    /// Requests a chunk if it is stored.
+    func prepare(_ index: Int, _ loaded: inout LoadedChunks) {
+        if index < chunks.count, !isNew(index) { _ = loaded.text(of: name(index)) }
     }
 
     /// Throws unless all of the chunks are loaded, and requests the missing ones together.
     func prepare(_ indexes: some Sequence<Int>, _ cache: ChunkCache?) throws(CommandFailure) {
         var loaded = LoadedChunks(cache)
-        for index in indexes { _ = text(index, &loaded) }
+        for index in indexes { prepare(index, &loaded) }
         try loaded.requireLoaded()
     }
 
@@ -196,6 +234,15 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
 
     // MARK: Changing lines
 
+    /// Makes a stored chunk unstored, for a change that follows.
+    mutating func open(_ index: Int, _ cache: ChunkCache?) throws(CommandFailure) {
+        guard index < chunks.count, !isNew(index) else { return }
+        let (text, patch) = (try text(index, cache), patch(index))
+        guard !text.isEmpty else { throw .corruptChunks }
+        set(index, to: text)
+        if Position.allowsPatches { unstored[chunks[index].slot].patch = patch }
+    }
+
     /// Replaces a byte range of a chunk. A chunk that becomes empty is removed, and a neighbour
     /// takes over its range. That neighbour may not be loaded, so a command that adds and removes
     /// elements adds them first.
@@ -205,11 +252,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         _ range: Range<Int>, of index: Int, with lines: [UInt8], _ cache: ChunkCache?
     ) throws(CommandFailure) {
         guard index < chunks.count else { return insertChunk(lines, at: index) }
-        if !isNew(index) {
-            let text = try text(index, cache)
-            guard !text.isEmpty else { throw .corruptChunks }
-            set(index, to: text)
-        }
+        try open(index, cache)
+        guard range.upperBound <= chunks[index].bytes else { throw .corruptChunks }
         let slot = chunks[index].slot
         let removed = Codec.count(Codec.lineFeed, in: unstored[slot].text, range)
         let (added, growth) = (Codec.count(lines) - removed, lines.count - range.count)
@@ -217,15 +261,18 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         (chunks[index].elements, elements) = (chunks[index].elements + added, elements + added)
         (chunks[index].bytes, bytes) = (chunks[index].bytes + growth, bytes + growth)
         guard chunks[index].bytes > 0 else { return removeChunks(index..<index + 1) }
-        guard added < 0 else { return }
         let text = unstored[slot].text
-        Position.adjust(&unstored[slot].bound, toChunk: text)
+        if added < 0 { Position.adjust(&unstored[slot].bound, toChunk: text) }
+        // In the root record, a line that begins with a tab would be taken for a chunk's.
+        guard var patch = unstored[slot].patch.take(), lines.first != Codec.tab else { return }
+        patch.replace(range, growth: growth, in: text)
+        if patch.isSmall(forChunkOf: text.count) { unstored[slot].patch = patch }
     }
 
     /// Requests the chunks that `remove` needs.
     func prepareToRemove(_ ranks: Range<Int>, _ loaded: inout LoadedChunks) {
         for (index, ranks) in parts(of: ranks) where ranks.count < chunks[index].elements {
-            _ = text(index, &loaded)
+            prepare(index, &loaded)
         }
     }
 
@@ -257,9 +304,21 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// Replaces the lines of a chunk, or appends a chunk if there is none at `index`.
     mutating func set(_ index: Int, to text: [UInt8]) {
         guard index < chunks.count else { return insertChunk(text, at: chunks.count) }
-        let origin = isNew(index) ? unstored[chunks[index].slot].origin : name(index)
-        let new = UnstoredChunk(text: text, bound: Array(bound(index)), origin: origin)
+        let new = UnstoredChunk(text: text, bound: Array(bound(index)), origin: origin(index))
         replaceChunk(index, with: text.isEmpty ? [] : [new])
+    }
+
+    /// Replaces the named chunk and its patch by a new chunk. Returns false if there is none.
+    mutating func rewriteChunk(_ name: [UInt8], _ cache: ChunkCache?) throws(CommandFailure) -> Bool
+    {
+        guard let index = chunks.indices.first(where: { origin($0) == name }) else { return false }
+        try open(index, cache)
+        unstored[chunks[index].slot].patch = nil
+        return true
+    }
+
+    private func origin(_ index: Int) -> [UInt8]? {
+        isNew(index) ? unstored[chunks[index].slot].origin : name(index)
     }
 
     /// Adds an unstored chunk, unless `text` is empty.
@@ -347,10 +406,10 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         return sorted
     }
 
-    /// Assigns a name to each unstored chunk.
+    /// Assigns a name to each unstored chunk that has no patch.
     mutating func name(_ name: (_ text: [UInt8], _ origin: [UInt8]?) -> [UInt8]) {
         guard !unstored.isEmpty else { return }
-        for chunk in chunks where chunk.slot >= 0 {
+        for chunk in chunks where needsName(chunk) {
             unstored[chunk.slot].name = name(unstored[chunk.slot].text, unstored[chunk.slot].origin)
         }
     }
@@ -361,31 +420,45 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// with a number that large is corrupt.
     private static var maxChunkSize: Int { 1 << 40 }
 
-    /// Appends one line per chunk to `text`.
-    func write(to text: inout [UInt8]) {
-        // Consecutive lines of the stored index are copied together.
-        var unchanged = 0..<0
+    private static var plus: UInt8 { UInt8(ascii: "+") }
+
+    /// Appends one line per chunk to `text`, and returns the encoded patches.
+    @discardableResult
+    func write(to text: inout [UInt8]) -> [UInt8] {
+        var patches: [UInt8] = []
+        // Consecutive lines of the stored index are copied together, and so are their patches.
+        var unchanged = (lines: 0..<0, patches: 0..<0)
         for chunk in chunks {
-            if chunk.slot < 0, chunk.line.lowerBound == unchanged.upperBound {
-                unchanged = unchanged.lowerBound..<chunk.line.upperBound
+            if chunk.slot < 0, chunk.line.lowerBound == unchanged.lines.upperBound {
+                unchanged.lines = unchanged.lines.lowerBound..<chunk.line.upperBound
+                unchanged.patches = unchanged.patches.lowerBound..<chunk.patch.upperBound
                 continue
             }
-            text += record[unchanged]
-            unchanged = chunk.line
+            text += record[unchanged.lines]
+            patches += record[unchanged.patches]
+            unchanged = (chunk.line, chunk.patch)
             guard chunk.slot >= 0 else { continue }
+            let (new, patchStart) = (unstored[chunk.slot], patches.count)
+            new.patch?.write(to: &patches)
             text.append(Codec.tab)
-            text += unstored[chunk.slot].name
+            text += new.patch == nil ? new.name : new.origin ?? []
             Codec.appendColumn(chunk.elements, to: &text)
             Codec.appendColumn(chunk.bytes, to: &text)
-            if !unstored[chunk.slot].bound.isEmpty { text.append(Codec.tab) }
-            text += unstored[chunk.slot].bound
+            if patches.count > patchStart {
+                text.append(Self.plus)
+                text.append(decimal: UInt64(patches.count - patchStart))
+            }
+            if !new.bound.isEmpty { text.append(Codec.tab) }
+            text += new.bound
             text.append(Codec.lineFeed)
         }
-        text += record[unchanged]
+        text += record[unchanged.lines]
+        patches += record[unchanged.patches]
+        return patches
     }
 
     /// Parses `count` lines of a stored chunk index, one per chunk, from offset `start` in
-    /// `record`. By default it parses all lines up to `end`.
+    /// `record`. By default it parses all lines up to `end` or the first patch.
     ///
     /// - Returns: nil if a line is malformed or missing.
     init?(_ record: [UInt8], from start: inout Int, to end: Int = .max, count: Int = .max) {
@@ -395,6 +468,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         var offset = start
         if count < limit { chunks.reserveCapacity(count) }
         while offset < limit, chunks.count < count {
+            if Position.allowsPatches, text[offset] != Codec.tab { break }
             let (lineStart, end) = (offset, text.lineFeedOffset(from: offset))
             guard end < limit, text[offset] == Codec.tab else { return nil }
             offset += 1
@@ -402,10 +476,13 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
             guard let elements = Self.number(in: text, after: &offset, before: end),
                 let bytes = Self.number(in: text, after: &offset, before: end)
             else { return nil }
+            let hasPatch = Position.allowsPatches && text[offset] == Self.plus
+            guard let patch = hasPatch ? Self.number(in: text, after: &offset, before: end) : 0
+            else { return nil }
             chunks.append(
                 Chunk(
                     elements: elements, bytes: bytes, line: lineStart..<end + 1,
-                    boundStart: min(offset + 1, end)))
+                    boundStart: min(offset + 1, end), patch: 0..<patch))
             (self.elements, self.bytes) = (self.elements + elements, self.bytes + bytes)
             offset = end + 1
         }
@@ -413,12 +490,21 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         start = offset
     }
 
-    /// Parses the number after the tab at `offset`, which moves to the end of the number.
+    /// Completes the parsing of an index whose patches begin at offset `start`, which moves past
+    /// them. The caller must check that this is within the record.
+    mutating func locatePatches(from start: inout Int) {
+        for index in chunks.indices {
+            chunks[index].patch = start..<start + chunks[index].patch.count
+            start = chunks[index].patch.upperBound
+        }
+    }
+
+    /// Parses the number after the separator at `offset`, which moves to the end of the number.
     private static func number(in text: RawSpan, after offset: inout Int, before end: Int) -> Int? {
         guard offset < end else { return nil }
         var number = 0
         offset += 1
-        while offset < end, text[offset] != Codec.tab {
+        while offset < end, text[offset] != Codec.tab, text[offset] != plus {
             let digit = Int(text[offset] &- 48)
             number = number &* 10 &+ digit
             guard digit <= 9, number < maxChunkSize else { return nil }

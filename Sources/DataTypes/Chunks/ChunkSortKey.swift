@@ -16,10 +16,13 @@ protocol ChunkSortKey: Comparable, Sendable {
     static func adjust(_ bound: inout [UInt8], toChunk text: [UInt8])
     /// Whether the lines of a chunk are in the order of their positions.
     static var hasOrderedLines: Bool { get }
+    /// Whether the root record can hold a `ChunkPatch` for each chunk.
+    static var allowsPatches: Bool { get }
 }
 
 extension ChunkSortKey {
     static var hasOrderedLines: Bool { true }
+    static var allowsPatches: Bool { false }
 
     func shortened(above previous: Self) -> Self { self }
 
@@ -46,6 +49,7 @@ struct NameHashSortKey: ChunkSortKey {
 
     static let lowestBound = [UInt8(ascii: "0")]
     static var hasOrderedLines: Bool { false }
+    static var allowsPatches: Bool { true }
 
     init(number: UInt64) { self.number = number }
 
@@ -80,6 +84,7 @@ struct NameHashSortKey: ChunkSortKey {
 
 extension ScoredMember: ChunkSortKey {
     static let lowestBound = ScoredMember(member: [], score: -.infinity).encoded
+    static var allowsPatches: Bool { true }
 
     init(line: Range<Int>, in text: [UInt8]) {
         let end = line.upperBound - 1

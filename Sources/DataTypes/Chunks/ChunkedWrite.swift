@@ -96,10 +96,23 @@ package enum RootRecord {
         func hash(_ name: Range<Int>, in text: [UInt8]) -> UInt64 {
             unsafe FastHash.hash(text.span.bytes.extracting(name), seed: 0)
         }
-        let remaining = Set(
-            nameRanges(in: new, from: start, to: new.count - end).map { hash($0, in: new) })
-        return nameRanges(in: old, from: start, to: old.count - end)
-            .filter { !remaining.contains(hash($0, in: old)) }.map { Array(old[$0]) }
+        let remaining = nameRanges(in: new, from: start, to: new.count - end).map {
+            hash($0, in: new)
+        }
+        let moved = nameRanges(in: old, from: start, to: old.count - end).enumerated().filter {
+            $0.offset >= remaining.count || remaining[$0.offset] != hash($0.element, in: old)
+        }
+        let kept = moved.isEmpty ? [] : Set(remaining)
+        return moved.filter { !kept.contains(hash($0.element, in: old)) }
+            .map { Array(old[$0.element]) }
+    }
+
+    /// Returns the encoded patches in the root record of a hash, set or sorted set.
+    static func patches(in text: [UInt8]) -> [UInt8] {
+        let first = CollectionTextCodec.lineRanges(in: text).first {
+            text[$0.lowerBound] != CollectionTextCodec.tab
+        }
+        return Array(text[(first?.lowerBound ?? text.count)...])
     }
 
     /// Returns the byte ranges of the names on the lines that begin in `start..<end`.

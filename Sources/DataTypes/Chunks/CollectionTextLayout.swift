@@ -6,13 +6,13 @@ package struct CollectionTextLayout {
     private enum Part {
         case inline([UInt8])
         /// One chunk. Its first `droppedLines` lines are skipped, because they are entries that
-        /// were trimmed from a stream.
-        case chunk(name: [UInt8], size: Int, lines: Int, droppedLines: Int)
+        /// were trimmed from a stream. The patch is nil if it is malformed.
+        case chunk(name: [UInt8], size: Int, lines: Int, droppedLines: Int, patch: ChunkPatch?)
 
         var size: Int {
             switch self {
             case .inline(let bytes): bytes.count
-            case .chunk(_, let size, _, _): size
+            case .chunk(_, let size, _, _, _): size
             }
         }
     }
@@ -61,7 +61,7 @@ package struct CollectionTextLayout {
         zip(index.names, index.chunks).enumerated().map { offset, chunk in
             .chunk(
                 name: chunk.0, size: chunk.1.bytes, lines: chunk.1.elements,
-                droppedLines: offset == 0 ? droppedLines : 0)
+                droppedLines: offset == 0 ? droppedLines : 0, patch: index.patch(offset))
         }
     }
 
@@ -73,7 +73,7 @@ package struct CollectionTextLayout {
         case .inline(let text):
             let isUnterminated = !text.isEmpty && text.last != CollectionTextCodec.lineFeed
             return CollectionTextCodec.count(text) + (isUnterminated ? 1 : 0)
-        case .chunk(_, _, let lines, let droppedLines):
+        case .chunk(_, _, let lines, let droppedLines, _):
             return min(max(0, lines &- droppedLines), 1 << 40)
         }
     }
@@ -81,8 +81,13 @@ package struct CollectionTextLayout {
     /// Returns the number of bytes that a part contributes to the text. Returns nil for a chunk
     /// with trimmed entries, whose size the root does not record.
     package func byteCount(ofPart index: Int) -> Int? {
-        if case .chunk(_, _, _, let droppedLines) = parts[index], droppedLines > 0 { return nil }
+        if case .chunk(_, _, _, let droppedLines, _) = parts[index], droppedLines > 0 { return nil }
         return min(max(0, parts[index].size), 1 << 40)
+    }
+
+    /// Returns the lines of a part that are not in its chunk, but in the chunk's patch.
+    package func addedLines(ofPart index: Int) -> [UInt8] {
+        if case .chunk(_, _, _, _, let patch?) = parts[index] { patch.lines } else { [] }
     }
 
     /// Returns which parts of the collection (chunks or inline bytes) form the page that starts at
@@ -99,7 +104,7 @@ package struct CollectionTextLayout {
     }
 
     package func chunkNames(in range: Range<Int>) -> [[UInt8]] {
-        parts[range].compactMap { if case .chunk(let name, _, _, _) = $0 { name } else { nil } }
+        parts[range].compactMap { if case .chunk(let name, _, _, _, _) = $0 { name } else { nil } }
     }
 
     /// Concatenates a range of the collection's parts (chunks or inline bytes) into a page. Returns
@@ -109,8 +114,10 @@ package struct CollectionTextLayout {
         for part in parts[range] {
             switch part {
             case .inline(let text): bytes += text
-            case .chunk(let name, let size, _, let droppedLines):
-                guard let text = chunk(name), !text.isEmpty, text.count == size else { return nil }
+            case .chunk(let name, let size, _, let droppedLines, let patch):
+                guard let stored = chunk(name), let text = patch?.applied(to: stored),
+                    !text.isEmpty, text.count == size
+                else { return nil }
                 bytes += text[CollectionTextCodec.end(ofFirst: droppedLines, in: text)...]
             }
         }

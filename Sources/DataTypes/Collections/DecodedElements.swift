@@ -63,7 +63,8 @@ package struct DecodedElements {
         -> [DecodedElements]
     {
         guard type == .chunk else {
-            return type.isChunkedTable ? [] : [Self(value, of: type.unchunked)]
+            let lines = type.isChunkedTable ? RootRecord.patches(in: value) : value
+            return [Self(lines, of: type.unchunked)]
         }
         // A chunk does not record the type of its collection. Only streams decode differently, and
         // the name of a hash field can look like an entry's ID, so such a chunk is decoded twice.

@@ -1,6 +1,7 @@
 package import GrepvineDistCore
 
-/// Expired hash fields and trimmed stream entries, which stay in live records but are never read.
+/// Expired hash fields, trimmed stream entries and the lines that a `ChunkPatch` removes, which
+/// stay in live records but are never read.
 extension StoredValue {
     /// Returns a command that removes the fields of a hash, or of one chunk of a hash, that have
     /// expired at `time`; nil if there are none. The command never changes a live field.
@@ -11,21 +12,32 @@ extension StoredValue {
         return AtomicCommand(words.map { Array($0.utf8) } + [field.name])
     }
 
-    /// The name of the chunk that holds a stream's trimmed entries; nil if there is none.
-    package var trimmedChunk: [UInt8]? {
-        guard let stream = try? StreamValue(self), stream.trimmedInFirstChunk > 0 else {
-            return nil
+    /// Returns the names of the chunks of a root record that must be rewritten to remove its dead
+    /// elements. Those of a hash may then still have expired fields.
+    package func chunksToRewrite(at time: GrepvineTime) -> [[UInt8]] {
+        switch parsedForm(.inspection) {
+        case .table(let table): table.chunksWithDeadElements(at: time)
+        case .stream(let stream) where stream.trimmedInFirstChunk > 0:
+            Array(stream.chunkIndex.names.prefix(1))
+        default: []
         }
-        return stream.chunkIndex.names.first
     }
 }
 
 extension AtomicCommand {
-    /// A command that rewrites a stream's `trimmedChunk`.
-    package static let removalOfTrimmedEntries = AtomicCommand(trimmedEntryRemoval.name)
+    /// Returns a command that rewrites one of a collection's `chunksToRewrite`.
+    package static func rewrite(ofChunk name: [UInt8]) -> AtomicCommand {
+        AtomicCommand([Array(chunkRewrite.name.utf8), name])
+    }
 
-    static let trimmedEntryRemoval = CommandDefinition.hidden(" compact", traits: .removes) {
-        (value, _, _) throws(CommandFailure) in
+    static let chunkRewrite = CommandDefinition.hidden(" compact", traits: .removes) {
+        (value, arguments, context) throws(CommandFailure) in
+        if let type = value?.contentType, type.isChunkedTable {
+            var table = try TableValue(value, type.unchunked, context)
+            try table.rewriteChunk(Array(try arguments[1]))
+            table.store(in: &value)
+            return .ok
+        }
         var stream = try StreamValue(value)
         guard stream.trimmedInFirstChunk > 0 else { return .ok }
         // The lowest ID selects the first chunk.

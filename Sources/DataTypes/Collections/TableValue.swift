@@ -7,7 +7,7 @@ import GrepvineDistCore
 /// score order, which is its only form while it is small.
 ///
 /// The root record has one line with the number of chunks in `byName`, then one line per chunk.
-/// Every line begins with a tab.
+/// Each of these lines begins with a tab. The chunks' patches follow in the same order.
 struct TableValue: Sendable {
     private typealias Codec = CollectionTextCodec
 
@@ -88,11 +88,12 @@ struct TableValue: Sendable {
 
     /// Returns the element with a name, unless it is a hash field that has expired.
     func element(_ name: [UInt8]) throws(CommandFailure) -> CollectionElement? {
-        let text =
+        let line =
             hasNameIndex
-            ? try byName.text(chunk(of: name), context.chunks) : try byScore.text(0, context.chunks)
-        guard let line = Codec.line(of: name, in: text) else { return nil }
-        let element = Codec.element(text[line])
+            ? try byName.line(of: name, in: chunk(of: name), context.chunks)
+            : try byScore.line(of: name, in: 0, context.chunks)
+        guard let line else { return nil }
+        let element = Codec.element(line.text)
         return isLive(element) ? element : nil
     }
 
@@ -265,19 +266,17 @@ struct TableValue: Sendable {
     private func place(of line: [UInt8], named name: [UInt8], in index: Int) throws(CommandFailure)
         -> (range: Range<Int>, isNew: Bool)?
     {
-        let text = try byName.text(index, context.chunks)
-        guard let old = Codec.line(of: name, in: text) else {
-            return (text.count..<text.count, true)
+        guard let old = try byName.line(of: name, in: index, context.chunks) else {
+            let end = byName.chunks.isEmpty ? 0 : byName.chunks[index].bytes
+            return (end..<end, true)
         }
-        guard text[old] != line[...] else { return nil }
-        return (old, isChunked && type == .hash && !isLive(Codec.element(text[old])))
+        guard old.text != line[...] else { return nil }
+        return (old.range, isChunked && type == .hash && !isLive(Codec.element(old.text)))
     }
 
     private mutating func removeByName(_ name: [UInt8]) throws(CommandFailure) {
         let index = chunk(of: name)
-        guard let line = Codec.line(of: name, in: try byName.text(index, context.chunks)) else {
-            return
-        }
+        guard let line = try byName.line(of: name, in: index, context.chunks)?.range else { return }
         try byName.replace(line, of: index, with: [], context.chunks)
         isModified = true
     }
@@ -307,11 +306,11 @@ struct TableValue: Sendable {
         for (change, line) in zip(changes, lines) {
             if change.old == nil { try context.checkSize(ofLine: line.count) }
             guard isChunked else { continue }
-            _ = byName.text(chunk(of: change.new.member), &loaded)
-            _ = byScore.text(byScore.index(of: change.new), &loaded)
+            byName.prepare(chunk(of: change.new.member), &loaded)
+            byScore.prepare(byScore.index(of: change.new), &loaded)
             guard let score = change.old else { continue }
             let old = ScoredMember(member: change.new.member, score: score)
-            _ = byScore.text(byScore.index(of: old), &loaded)
+            byScore.prepare(byScore.index(of: old), &loaded)
         }
         try loaded.requireLoaded()
         var replaced: [ScoredMember] = []
@@ -344,6 +343,7 @@ struct TableValue: Sendable {
         throws(CommandFailure)
     {
         let index = byScore.index(of: member)
+        try byScore.open(index, context.chunks)
         let offset = Codec.firstLine(
             in: try byScore.text(index, context.chunks), skipping: member.follows)
         try byScore.replace(offset..<offset, of: index, with: line, context.chunks)
@@ -353,6 +353,7 @@ struct TableValue: Sendable {
 
     private mutating func removeByScore(_ member: ScoredMember) throws(CommandFailure) {
         let index = byScore.index(of: member)
+        try byScore.open(index, context.chunks)
         guard let line = Self.line(of: member, in: try byScore.text(index, context.chunks)) else {
             return
         }
@@ -369,10 +370,30 @@ struct TableValue: Sendable {
 
     // MARK: Chunks
 
-    /// A round under load rewrites many chunks but only one index, so the chunks are smaller than
-    /// is best for a single update.
+    /// Elements that are too long for a patch rewrite their chunk with each change. A round under
+    /// load then rewrites many chunks but only one index, so their chunks are smaller.
     private var chunkSize: Int {
-        max((context.chunkSize ?? .max) / 16, ChunkedWrite.bestChunkSize(for: bytes) / 2)
+        let size = ChunkedWrite.bestChunkSize(for: bytes)
+        let usesPatches = bytes / max(1, count) < ChunkPatch.maxSize
+        return max((context.chunkSize ?? .max) / 16, usesPatches ? size : size / 2)
+    }
+
+    /// Returns the names of the stored chunks whose patches remove lines, or add fields that have
+    /// expired at `time`.
+    func chunksWithDeadElements(at time: GrepvineTime) -> [[UInt8]] {
+        let patches =
+            byName.chunks.indices.map(byName.patch) + byScore.chunks.indices.map(byScore.patch)
+        return zip(byName.names + byScore.names, patches).compactMap { name, patch in
+            guard let patch else { return name }
+            let hasExpired = Codec.expiringLines(in: patch.lines).contains { $0.expiry <= time }
+            return patch.removed > 0 || hasExpired ? name : nil
+        }
+    }
+
+    /// Replaces the named chunk and its patch by a new chunk.
+    mutating func rewriteChunk(_ name: [UInt8]) throws(CommandFailure) {
+        if try byName.rewriteChunk(name, context.chunks) { isModified = true }
+        if try byScore.rewriteChunk(name, context.chunks) { isModified = true }
     }
 
     /// Chunking gains nothing if the collection is a single element.
@@ -412,26 +433,30 @@ struct TableValue: Sendable {
         var start = Codec.end(ofFirst: 1, in: text)
         guard (3...12).contains(start), let count = Int64(decimal: Array(text[1..<start - 1])),
             count > 0,
-            let names = ChunkIndex<NameHashSortKey>(text, from: &start, count: Int(count)),
-            let scores = ChunkIndex<ScoredMember>(text, from: &start),
+            var names = ChunkIndex<NameHashSortKey>(text, from: &start, count: Int(count)),
+            var scores = ChunkIndex<ScoredMember>(text, from: &start),
             scores.chunks.isEmpty == (type != .sortedSet)
         else { throw .corruptChunks }
+        names.locatePatches(from: &start)
+        scores.locatePatches(from: &start)
+        guard start == text.count else { throw .corruptChunks }
         (byName, byScore) = (names, scores)
     }
 
-    /// The text of the root record. Unstored chunks have empty names.
+    /// The text of the root record. New chunks have empty names.
     var root: [UInt8] {
         var text: [UInt8] = []
-        text.reserveCapacity(
-            (byName.chunks.count + byScore.chunks.count) * ChunkedWrite.indexLineSize)
+        let lines = byName.chunks.count + byScore.chunks.count
+        text.reserveCapacity(lines * (ChunkedWrite.indexLineSize + ChunkPatch.maxSize / 2))
         Codec.appendColumn(byName.chunks.count, to: &text)
         text.append(Codec.lineFeed)
-        byName.write(to: &text)
-        byScore.write(to: &text)
+        let patches = (byName.write(to: &text), byScore.write(to: &text))
+        text += patches.0
+        text += patches.1
         return text
     }
 
-    /// Names the unstored chunks and returns the root record; nil if there are no new chunks.
+    /// Names the new chunks and returns the root record; nil if there are none.
     func root(adding write: inout ChunkedWrite) -> [UInt8]? {
         var table = self
         table.splitIfLarge()

@@ -32,15 +32,14 @@ extension StoredValue {
         return (hash.text(keyExpiry: expiry), hash.lastFieldExpiry)
     }
 
-    /// Returns the earliest expiry after `time` of a field of an unchunked hash, or of one chunk of
-    /// a hash; nil if there is none.
+    /// Returns the earliest expiry after `time` of one of `expiringFields`; nil if there is none.
     package func firstFieldExpiry(after time: GrepvineTime) -> GrepvineTime? {
         expiringFields.map { $0.expiry }.filter { $0 > time }.min()
     }
 
-    /// The fields with an expiry in an unchunked hash, or in one chunk of a hash.
+    /// The fields with an expiry in an unchunked hash, or in the root or one chunk of a hash.
     var expiringFields: [(name: [UInt8], expiry: GrepvineTime)] {
-        let text = bytes
+        let text = contentType.isChunkedTable ? RootRecord.patches(in: bytes) : bytes
         return CollectionTextCodec.expiringLines(in: text).map {
             (CollectionTextCodec.element(text[$0.line]).name, $0.expiry)
         }

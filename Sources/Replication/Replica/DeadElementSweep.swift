@@ -2,7 +2,8 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// A pass over the store that removes expired hash fields and trimmed stream entries.
+/// A pass over the store that removes expired hash fields, trimmed stream entries, and the
+/// elements that have left a collection but not its chunks.
 ///
 /// Replicas must hold the same bytes under one version, so the sweep issues atomic commands. It
 /// ignores their replies, and repeats them until the local replica shows their effect.
@@ -14,8 +15,8 @@ struct DeadElementSweep {
         var cleanChunks: Set<[UInt8]> = []
         /// The largest size that `cleanChunks` has had. Writes replace chunks, and so reduce it.
         var maxCleanChunks = 0
-        /// The chunk of a stream that had trimmed entries at the first check.
-        var trimmedChunk: [UInt8]?
+        /// The chunks that have needed a rewrite since the first check.
+        var chunksToRewrite: Set<[UInt8]>?
     }
 
     private let cutoff: GrepvineTime
@@ -40,7 +41,9 @@ struct DeadElementSweep {
 
     mutating func step(_ context: NodeContext, _ replica: LocalReplica) {
         if let start = cursor, candidates.count < Self.recordsPerStep {
-            let types: [GrepvineContentType] = [.hash, .chunkedHash, .chunkedStream]
+            let types: [GrepvineContentType] = [
+                .hash, .chunkedHash, .chunkedSet, .chunkedSortedSet, .chunkedStream,
+            ]
             cursor = replica.store.scan(from: start, limit: Self.recordsPerStep) { record in
                 if !record.isTombstone, types.contains(record.contentType) {
                     candidates.append(Candidate(key: GrepvineKey(Array(record.key))))
@@ -77,21 +80,17 @@ struct DeadElementSweep {
             guard let command = root.removalOfFields(expiredAt: cutoff) else { return true }
             execute(command, on: key, context)
             return false
-        case .chunkedStream:
-            // Another chunk was trimmed later, and a capped stream nearly always has one.
-            guard let name = root.trimmedChunk, name == candidate.trimmedChunk ?? name else {
-                return true
-            }
-            candidate.trimmedChunk = name
-            execute(.removalOfTrimmedEntries, on: key, context)
-            return false
+        case .chunkedSet, .chunkedSortedSet, .chunkedStream:
+            return rewriteChunks(of: root, &candidate, context)
         case .chunkedHash:
+            guard rewriteChunks(of: root, &candidate, context) else { return false }
             let names = RootRecord.chunkNames(in: root.bytes)
             candidate.cleanChunks.formIntersection(names)
             for name in names where budget > 0 && !candidate.cleanChunks.contains(name) {
                 guard let chunk = read(InternalKey.chunk(name, of: key), replica) else { continue }
                 if let command = chunk.removalOfFields(expiredAt: cutoff) {
                     execute(command, on: key, context)
+                    execute(.rewrite(ofChunk: name), on: key, context)
                 } else {
                     candidate.cleanChunks.insert(name)
                 }
@@ -104,10 +103,27 @@ struct DeadElementSweep {
         }
     }
 
+    /// Starts to rewrite the chunks that had dead elements at the first check. Returns true if none
+    /// is left. The elements of other chunks died later, and a busy collection always has some.
+    private mutating func rewriteChunks(
+        of root: StoredValue, _ candidate: inout Candidate, _ context: NodeContext
+    ) -> Bool {
+        let earlier = candidate.chunksToRewrite
+        let names = root.chunksToRewrite(at: cutoff).filter { earlier?.contains($0) ?? true }
+        if names.count < earlier?.count ?? 0 { progress += 1 }
+        candidate.chunksToRewrite = Set(names)
+        for name in names where budget > 0 {
+            execute(.rewrite(ofChunk: name), on: candidate.key, context)
+        }
+        return names.isEmpty
+    }
+
     /// Reads a value without delaying its eviction; nil if it is missing or corrupt.
     private mutating func read(_ key: GrepvineKey, _ replica: LocalReplica) -> StoredValue? {
         guard let stored = replica.store.find(key) else { return nil }
-        budget -= stored.originalSize + (stored.isStub ? Self.cost.diskRead : 0)
+        // Even the largest root leaves something for the work on its chunks.
+        budget -= min(stored.originalSize, Self.bytesPerStep / 2)
+        budget -= stored.isStub ? Self.cost.diskRead : 0
         return replica.store.original(of: stored).map { StoredValue($0.record) }
     }
 

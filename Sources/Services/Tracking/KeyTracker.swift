@@ -605,9 +605,10 @@ extension KeyTracker {
         // A field that has just expired may still be in the reply.
         let since = context.now.wall + (.zero - Self.maxReadTime)
         var times = [value.expiry]
-        if value.contentType == .hash {
+        if value.contentType.unchunked == .hash {
             times.append(value.firstFieldExpiry(after: since))
-        } else if value.contentType == .chunkedHash {
+        }
+        if value.contentType == .chunkedHash {
             let keys = RootRecord.chunkNames(in: value.bytes).map { InternalKey.chunk($0, of: key) }
             let size = keys.reduce(0) { $0 + replica.valueLength(of: $1, Partition(of: key)) }
             let chunks =

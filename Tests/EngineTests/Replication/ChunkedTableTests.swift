@@ -171,7 +171,11 @@ struct ChunkedTableTests {
     @Test("commands do not crash on a corrupt chunked value")
     func hostileRecords() {
         var random = SeededGenerator(seed: 5)
-        let record = "\t2\n\ta.0-1\t3\t20\t0\n\tb.1-2\t4\t30\t99999\n\tc.2-3\t7\t50\ta\t5\n"
+        let records = [
+            "\t2\n\ta.0-1\t3\t20\t0\n\tb.1-2\t4\t30\t99999\n\tc.2-3\t7\t50\ta\t5\n",
+            "\t1\n\ta.0-1\t3\t20+10\t0\n0 2 4\nf\t1\n",
+            "\t1\n\ta.0-1\t3\t20+6\t0\n\tc.2-3\t7\t50+10\ta\t5\n2 2 0\n0 0 4\nb\t2\n",
+        ]
         let types: [(GrepvineContentType, [[String]])] = [
             (
                 .chunkedHash,
@@ -197,7 +201,7 @@ struct ChunkedTableTests {
         let stream = "\t2\t1\n\ta.0-1\t3\t20\t1-1\n\tb.1-2\t4\t30\t5-1\n@gone\t1\n9-1\ta\n"
         var replies = 0
         for round in 0..<8000 {
-            var bytes = Array((round % 4 == 3 ? stream : record).utf8)
+            var bytes = Array((round % 4 == 3 ? stream : records[round / 16 % 3]).utf8)
             for _ in 0..<(round / 4 % 4) {
                 let index = Int.random(in: 0..<bytes.count, using: &random)
                 switch Int.random(in: 0..<3, using: &random) {

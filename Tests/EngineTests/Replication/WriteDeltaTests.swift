@@ -68,7 +68,7 @@ struct WriteDeltaTests {
         }
     }
 
-    @Test("a compressed value or chunk serves as a base", arguments: [30, 150])
+    @Test("a compressed value or chunk serves as a base", arguments: [30, 300])
     func compressedBase(padding: Int) {
         let cluster = ThreeNodeCluster {
             $0.limits.valueCompression = .always

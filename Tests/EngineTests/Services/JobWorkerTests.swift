@@ -145,6 +145,10 @@ struct JobWorkerTests {
         #expect(redis.complete(["AUTH", try node.token(Role.admin.rules())]) == "+OK\r\n")
         let names = ["ada@"] + (0..<count).map { "bob\($0)" + String(repeating: "x", count: 999) }
         _ = redis.complete(["HSET", "hash"] + names.flatMap { [$0, "1"] })
+        _ = redis.complete(["SADD", "tags"] + names)
+        _ = redis.complete(["HSET", "changed"] + names.flatMap { [$0, "1"] })
+        #expect(redis.complete(["SREM", "tags", "ada@"]) == ":1\r\n")
+        #expect(redis.complete(["HDEL", "changed", "ada@"]) == ":1\r\n")
         _ = redis.complete(["ZADD", "set"] + names.flatMap { ["0", $0] })
         for name in names { _ = redis.complete(["XADD", "stream", "*", "name", name]) }
         #expect(
