@@ -163,6 +163,13 @@ package struct WriteCoordinator: Sendable {
         }
     }
 
+    /// Returns the owners that have refused the conditional accept, and awaits their replies again.
+    package mutating func takeRefusals() -> [NodeID] {
+        let refused = owners.indices.filter { replies[$0] == .baseMismatch }
+        for index in refused { replies[index] = nil }
+        return refused.map { owners[$0] }
+    }
+
     /// A replica's reply to the write, or the reason that there is no reply.
     package enum Reply: Hashable, Sendable {
         /// The replica holds the version, or held it until a newer one arrived. This is an

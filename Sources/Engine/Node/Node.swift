@@ -298,6 +298,7 @@ package final class Node {
         case .stepDue(let id): transactions.takeNextStep(id, context, replica)
         case .roundAccepted(let queue):
             atomicCommands.proposer.finishAcceptedRound(of: queue, context, replica)
+        case .baseMissed(let key): atomicCommands.proposer.prepareNextRound(on: key)
         case .roundBlocked(let queue):
             atomicCommands.proposer.fenceBlockedRound(of: queue, context, replica)
         case .accept(let request): writes.write(request, context, replica)

@@ -136,6 +136,9 @@ package final class CommandQueue {
     var conflicts = 0
     /// The size of the chunks that an earlier attempt of the round has loaded.
     var chunkBytesLoaded = 0
+    /// Whether a peer has refused a round that has succeeded. A busy key would outrun its repair, so
+    /// the next round prepares, and that peer gets an accept without a condition.
+    var hasStalePeer = false
     /// Whether the key has another queue now, so that this one ends with its round.
     var isDetached = false
     /// Whether a round was rejected for lack of space on the replicas.
@@ -158,7 +161,7 @@ package final class CommandQueue {
             state == .idle && waiting.isEmpty, "a queue is reused only after its last command")
         (self.key, self.hash) = (key, hash)
         span = nil
-        (needsPromise, wasOutOfSpace) = (false, false)
+        (needsPromise, hasStalePeer, wasOutOfSpace) = (false, false, false)
         (versionWithMissingChunks, conflicts, chunkBytesLoaded) = (nil, 0, 0)
     }
 

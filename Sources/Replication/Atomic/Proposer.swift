@@ -43,6 +43,8 @@ package struct Proposer {
             && conflicts.count(of: replica.store.hash(of: key), now: context.now.instant) > 0
     }
 
+    package func prepareNextRound(on key: GrepvineKey) { queues[key]?.hasStalePeer = true }
+
     mutating func tick(_ context: NodeContext) {
         queues.releaseSpareCapacity()
         conflicts.removeExpired(at: context.now.instant)
@@ -142,7 +144,9 @@ package struct Proposer {
         _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         let round = queue.round
+        defer { queue.hasStalePeer = false }
         guard copy.result?.hasChanged == true, copy.result?.isBelowFence == false, !round.rewrites,
+            copy.result?.after?.bytes.count ?? 0 <= Self.maxLocalCopySize, !queue.hasStalePeer,
             !queue.needsPromise, round.level == .quorum,
             context.allowsOnePhase(in: queue.hash.partition, replica),
             !replica.isContended(queue.hash, context)

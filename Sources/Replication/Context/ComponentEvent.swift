@@ -69,6 +69,8 @@ package enum ComponentEvent {
     case roundAccepted(CommandQueue)
     /// The write of the queue's round is neither chosen nor lost, and needs a fence.
     case roundBlocked(CommandQueue)
+    /// An owner has refused a round on the key that has succeeded, and may lack the next base too.
+    case baseMissed(GrepvineKey)
     /// A round that has waited for a `TimeSlice` may start.
     case roundDue(CommandQueue)
     /// A long transaction that has waited for a `TimeSlice` may take its next step.

@@ -199,6 +199,7 @@ package struct WritePath: ~Copyable {
             return write.coordinator.fail(.conflict)
         }
         guard let step else { return false }
+        if reply.isAck || reply == .baseMismatch { resendRefusedAccept(id, context, replica) }
         if reply.awaitsPromise, step == .wait { scheduleResend(id, context) }
         if step == .wait {
             resolveConflict(id, context, replica)
@@ -206,6 +207,17 @@ package struct WritePath: ~Copyable {
             proceed(id, step, context, replica)
         }
         return true
+    }
+
+    /// Sends a record that one owner has accepted to those that have refused its condition. Until
+    /// they have it, they refuse the key's next rounds too.
+    private mutating func resendRefusedAccept(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let refused = generalPath.update(id) { $0.base == nil ? $0.coordinator.takeRefusals() : [] }
+        guard let refused, !refused.isEmpty, let write = generalPath[id] else { return }
+        if write.hasReplied { context.emit(.baseMissed(write.key)) }
+        send(id, to: refused.filter { $0 != context.id }, isFirst: false, context, replica)
     }
 
     /// Schedules the resend of a blocked write, with a backoff that starts at one round trip.

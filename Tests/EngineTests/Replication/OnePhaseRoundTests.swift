@@ -76,6 +76,15 @@ struct OnePhaseRoundTests {
         #expect(later.reply == ":13\r\n" && later.frames[.forwardBatch] == nil)
     }
 
+    @Test("a peer that lacks the base gets the result at once")
+    func stalePeer() {
+        cluster.isolated = [2]
+        #expect(cluster.call([["SET", "k", "1"]]).reply == "+OK\r\n")
+        cluster.isolated = []
+        #expect(cluster.call([["INCR", "k"]]).reply == ":2\r\n" && values == ["2", "2", "2"])
+        #expect(cluster.call([["INCR", "k"]]).frames == [.acceptBatch: 2, .writeBatchReply: 2])
+    }
+
     @Test("of concurrent deletes through all owners, exactly one counts the key")
     func concurrentDeletes() {
         _ = cluster.call([["SET", "k", "token"]])
