@@ -576,7 +576,7 @@ extension RecordStore {
 
     /// Returns the bytes that the records of a batch occupy in a segment.
     package static func size(ofBatch records: [Record]) -> Int {
-        records.reduce(0) { size, record in size + record.withSource { $0.size } }
+        records.reduce(0) { size, record in size + record.encodedSize }
     }
 
     /// Stores the records, which must have distinct keys, if each is newer than the stored version

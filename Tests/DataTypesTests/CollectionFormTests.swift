@@ -28,7 +28,7 @@ private struct Keyspace {
         context.chunkSize = chunkSize
         var inputs: [GrepvineKey: StoredValue?] = [:]
         while true {
-            var transaction = TransactionContext(inputs, context)
+            var transaction = TransactionContext(TransactionInputs(inputs), context)
             let replies = commands.map { transaction.perform(ArgumentVector($0)) }
             guard case .keys(let missing)? = transaction.missingInput else {
                 loadedChunks = inputs.keys.count { InternalKey.contains($0.bytes) }

@@ -95,7 +95,7 @@ struct ExtremeValueTests {
     func invalidKey(_ command: String, _ length: Int) {
         var arguments: [[UInt8]] = command.split(separator: " ").map { Array($0.utf8) }
         arguments.append([UInt8](repeating: 107, count: length))
-        var transaction = TransactionContext([:], Self.context)
+        var transaction = TransactionContext(TransactionInputs(), Self.context)
         let reply = transaction.perform(ArgumentVector(arguments))
         #expect(reply == .error("ERR key is \(length) bytes, the length must be 1 to 65535 bytes"))
         #expect(!transaction.isIncomplete)
@@ -104,7 +104,8 @@ struct ExtremeValueTests {
     @Test("SORT refuses patterns whose keys would exhaust the memory")
     func longSortPattern() {
         let list = StoredValue([UInt8](repeating: 10, count: 5000), .list)
-        var transaction = TransactionContext([GrepvineKey(Array("l".utf8)): list], Self.context)
+        var transaction = TransactionContext(
+            TransactionInputs([GrepvineKey(Array("l".utf8)): list]), Self.context)
         let words = ["sort", "l", "by", String(repeating: "*", count: 60_000)]
         let reply = transaction.perform(ArgumentVector(words.map { Array($0.utf8) }))
         let text = "ERR SORT would look up 300000000 bytes of keys, the limit is 268435456"

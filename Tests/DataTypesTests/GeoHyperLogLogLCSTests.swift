@@ -8,7 +8,7 @@ import Testing
 struct GeoHyperLogLogLCSTests {
     private static func run(_ commands: String) -> String {
         var transaction = TransactionContext(
-            [:], .init(now: GrepvineTime(milliseconds: 1), maxValueSize: 1 << 20))
+            TransactionInputs(), .init(now: GrepvineTime(milliseconds: 1), maxValueSize: 1 << 20))
         var reply = CommandReply.null
         for command in commands.split(separator: ";") {
             let arguments = command.split(separator: " ").map { Array($0.utf8) }

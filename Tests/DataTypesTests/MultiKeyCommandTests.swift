@@ -16,7 +16,7 @@ struct MultiKeyCommandTests {
         var time = now
         return commands.split(separator: ";").map { command in
             var transaction = TransactionContext(
-                values, AtomicCommand.Context(now: time, maxValueSize: 10_000))
+                TransactionInputs(values), AtomicCommand.Context(now: time, maxValueSize: 10_000))
             let reply = transaction.perform(
                 ArgumentVector(command.split(separator: " ").map { Array($0.utf8) }))
             #expect(transaction.missingInput == nil)
@@ -38,7 +38,7 @@ struct MultiKeyCommandTests {
             "b": StoredValue([UInt8](repeating: 1, count: 2048)), "c": nil,
         ]
         var transaction = TransactionContext(
-            values, AtomicCommand.Context(now: Self.now, maxValueSize: 10_000))
+            TransactionInputs(values), AtomicCommand.Context(now: Self.now, maxValueSize: 10_000))
         transaction.maxInputCount = 4
         for command in [refused, allowed] {
             let reply = transaction.perform(
@@ -81,7 +81,8 @@ struct MultiKeyCommandTests {
         for key in ["a", "b", "c"] as [GrepvineKey] { values[key] = .some(nil) }
         func run(_ command: String, limit: Int) -> String {
             var transaction = TransactionContext(
-                values, AtomicCommand.Context(now: Self.now, maxValueSize: limit))
+                TransactionInputs(values), AtomicCommand.Context(now: Self.now, maxValueSize: limit)
+            )
             let reply = transaction.perform(
                 ArgumentVector(command.split(separator: " ").map { Array($0.utf8) }))
             values = transaction.values(after: values)
@@ -108,7 +109,7 @@ struct MultiKeyCommandTests {
     @Test("a command reports the keys that it needs and that have not been read yet")
     func missingKeys() {
         let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)
-        var transaction = TransactionContext([:], context)
+        var transaction = TransactionContext(TransactionInputs(), context)
         _ = transaction.perform(
             ArgumentVector(["zunionstore", "a", "2", "b", "c"].map { Array($0.utf8) }))
         #expect(transaction.missingInput == .keys(["b", "c"]))
@@ -250,7 +251,7 @@ struct MultiKeyCommandTests {
     func latest() {
         let context = AtomicCommand.Context(now: Self.now, maxValueSize: 1000)
         let nothing: StoredValue? = nil
-        var transaction = TransactionContext(["a": nothing], context)
+        var transaction = TransactionContext(TransactionInputs(["a": nothing]), context)
         _ = transaction.perform(
             ArgumentVector(["xadd", "a", "5-1", "f", "1"].map { Array($0.utf8) }))
         let command = ["xread", "BLOCK", "0", "STREAMS", "a", "$"].map { Array($0.utf8) }

@@ -110,7 +110,8 @@ struct ScriptReuseTests {
         func interpreters(afterScriptsOf users: some Sequence<Int>) throws -> Int {
             for user in users {
                 var context = TransactionContext(
-                    [:], AtomicCommand.Context(now: admin.test.now.wall, maxValueSize: 1024))
+                    TransactionInputs(),
+                    AtomicCommand.Context(now: admin.test.now.wall, maxValueSize: 1024))
                 context.permissions = TransactionPermissions(user: "u\(user)", rights: .none)
                 let none: ArgumentVector = []
                 let reply = try Self.engine(of: admin.test).run(

@@ -74,12 +74,11 @@ package struct TransactionContext: Sendable {
     package var permissions: TransactionPermissions?
     package private(set) var context: AtomicCommand.Context
 
-    /// The keys and chunks that have been read.
-    private let inputs: [GrepvineKey: StoredValue?]
+    private let inputs: TransactionInputs
     private let listings: [KeySelection: [GrepvineKey]]
     private let source = Source()
-    /// The index of each of `entries`, once there are too many to search.
-    private var positions: [GrepvineKey: Int] = [:]
+    /// The keys of `entries`.
+    private var accessed = OrderedKeySet()
     private var missing: MissingInput?
     private var lacksChunks = false
     private var inputCount = 0
@@ -88,27 +87,29 @@ package struct TransactionContext: Sendable {
     /// The number of the innermost savepoint, or 0, and the highest number so far.
     private var savepoints = (current: 0, last: 0)
 
-    private static let maxSearchedEntries = 8
-
     package init(
-        _ values: [GrepvineKey: StoredValue?], listings: [KeySelection: [GrepvineKey]] = [:],
+        _ values: TransactionInputs, listings: [KeySelection: [GrepvineKey]] = [:],
         database: Int = 0,
         isReadOnly: Bool = false, _ context: AtomicCommand.Context
     ) {
         (inputs, self.listings, self.context) = (values, listings, context)
         (self.database, self.isReadOnly) = (database, isReadOnly)
+        // Most inputs of a large transaction may be chunks, which get no entries.
+        entries.reserveCapacity(min(values.count, 256))
+        accessed.reserveCapacity(min(values.count, 256))
     }
 
     /// Creates the context of a script on one key, which is the first of `entries`.
     package init(_ key: GrepvineKey, _ value: StoredValue?, _ context: AtomicCommand.Context) {
-        self.init([:], context)
+        self.init(TransactionInputs(), context)
         _ = add(key, value)
     }
 
     /// Creates the context of a command on one key, whose value brings its own `ChunkCache`.
     init(sharing value: StoredValue?, _ context: AtomicCommand.Context) {
-        self.init([:], context)
+        self.init(TransactionInputs(), context)
         entries = [Entry(key: GrepvineKey(context.key), original: value, value: value)]
+        accessed.insert(entries[0].key)
     }
 
     /// Continues the run with the next transaction of a group. A key that has changed is written
@@ -216,7 +217,7 @@ package struct TransactionContext: Sendable {
         guard let handler = definition.transactionHandler else {
             guard command.count > 1 else { throw .wrongArity }
             let arguments = CommandArguments(command.droppingKey())
-            return try apply(definition, arguments, to: position(of: Array(command[1])))
+            return try apply(definition, arguments, to: position(of: command[1]))
         }
         let savepoint = beginSavepoint()
         var hasFailed = true
@@ -271,19 +272,17 @@ package struct TransactionContext: Sendable {
     // MARK: Reading keys
 
     /// Returns the index of a key's entry. If the key is not loaded, requests it and throws.
-    private mutating func position(of name: [UInt8]) throws(CommandFailure) -> Int {
-        let key = GrepvineKey(name)
-        if let position = knownPosition(of: key) { return position }
-        if let text = GrepvineKey.validationError(name) {
+    private mutating func position(of name: ArraySlice<UInt8>) throws(CommandFailure) -> Int {
+        if let position = accessed.position(ofName: name) { return position }
+        let input = inputs.keys.position(ofName: name)
+        let key = input.map { inputs.keys[$0] } ?? GrepvineKey(Array(name))
+        if let text = GrepvineKey.validationError(key.bytes) {
             throw CommandFailure(text: "ERR \(text)")
         }
+        if let input { return add(key, inputs.values[input]) }
         if let position = load(key) { return position }
         missing = .keys([key])
         throw .missingInput
-    }
-
-    private func knownPosition(of key: GrepvineKey) -> Int? {
-        positions.isEmpty ? entries.firstIndex { $0.key == key } : positions[key]
     }
 
     private mutating func load(_ key: GrepvineKey) -> Int? {
@@ -304,26 +303,24 @@ package struct TransactionContext: Sendable {
             }
         }
         entries.append(Entry(key: key, original: value, value: value))
-        if entries.count > Self.maxSearchedEntries {
-            for index in positions.count..<entries.count { positions[entries[index].key] = index }
-        }
+        accessed.insert(key)
         return entries.count - 1
     }
 
     /// Returns the value of a key that has been read or accessed, and nil for any other.
     package func currentValue(of key: GrepvineKey) -> StoredValue? {
-        knownPosition(of: key).map { entries[$0].value } ?? inputs[key] ?? nil
+        accessed.position(of: key).map { entries[$0].value } ?? inputs[key] ?? nil
     }
 
     /// Returns the value of a key as stored.
     mutating func stored(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
-        let position = try position(of: key)
+        let position = try position(of: key[...])
         return entries[position].value
     }
 
     /// Returns the value of a key, and keeps a collection's parsed form for later commands.
     mutating func parsed(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
-        let position = try position(of: key)
+        let position = try position(of: key[...])
         entries[position].value?.parse(context)
         return entries[position].value
     }
@@ -349,7 +346,7 @@ package struct TransactionContext: Sendable {
     mutating func prepare(_ keys: [GrepvineKey]) throws(CommandFailure) {
         guard meter.hasTime(for: Self.timePerInput * keys.count) else { throw Self.outOfTime }
         let unknown = keys.filter {
-            knownPosition(of: $0) == nil && GrepvineKey.isValid($0.bytes) && load($0) == nil
+            accessed.position(of: $0) == nil && GrepvineKey.isValid($0.bytes) && load($0) == nil
         }
         guard !unknown.isEmpty else { return }
         missing = .keys(unknown)
@@ -364,9 +361,10 @@ package struct TransactionContext: Sendable {
         }
         guard meter.hasTime(for: Self.timePerInput * found.count) else { throw Self.outOfTime }
         var values = inputs
-        for entry in entries { values[entry.key] = .some(entry.value) }
-        guard !values.isEmpty else { return found }
-        let added = Set(values.filter { selection.includes($0.key, $0.value) }.keys)
+        for entry in entries { values.set(entry.key, to: entry.value) }
+        guard values.count > 0 else { return found }
+        let added = Set(
+            zip(values.keys.elements, values.values).filter { selection.includes($0, $1) }.map(\.0))
         let remaining = found.filter { key in values[key].map { $0 != nil } ?? true }
         return remaining + added.subtracting(found).sorted()
     }
@@ -382,7 +380,7 @@ package struct TransactionContext: Sendable {
     mutating func set(_ key: [UInt8], to value: StoredValue?, isCopy: Bool = false)
         throws(CommandFailure)
     {
-        let position = try position(of: key)
+        let position = try position(of: key[...])
         let old = entries[position].value
         try value?.checkSize(context.on(GrepvineKey(key)), replacing: isCopy ? value : old)
         willChange(position)
@@ -395,14 +393,14 @@ package struct TransactionContext: Sendable {
     }
 
     mutating func markOverwritten(_ key: [UInt8]) throws(CommandFailure) {
-        let position = try position(of: key)
+        let position = try position(of: key[...])
         willChange(position)
         entries[position].effects.insert(.overwritten)
     }
 
     /// Deletes a key as DEL does. Returns whether it had a value.
     mutating func delete(_ key: [UInt8]) throws(CommandFailure) -> Bool {
-        let position = try position(of: key)
+        let position = try position(of: key[...])
         willChange(position)
         entries[position].effects.insert(.deleted)
         guard let old = entries[position].value.take() else { return false }

@@ -35,6 +35,16 @@ package struct ByteWriter: Sendable {
         write(version.clock.rawValue, version.origin)
     }
 
+    /// Writes a record in its stored form.
+    mutating func write(_ record: Record) {
+        let start = bytes.count
+        write(zeroes: record.encodedSize)
+        // Safe: the buffer ends with as many bytes as `encode` writes.
+        unsafe bytes.withUnsafeMutableBytes {
+            unsafe record.encode(to: UnsafeMutableRawBufferPointer(rebasing: $0[start...]))
+        }
+    }
+
     package mutating func write(raw blob: [UInt8]) { bytes.append(contentsOf: blob) }
 
     package mutating func write(raw blob: ArraySlice<UInt8>) { bytes.append(contentsOf: blob) }

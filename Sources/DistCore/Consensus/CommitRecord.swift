@@ -57,9 +57,8 @@ package struct CommitRecord: Hashable, Sendable {
         for var record in records {
             let delta = deltas[record.key]
             if let delta { record.value = delta.encoded }
-            let stored = record.encoded()
-            bytes.write(UInt32(stored.count) | (delta == nil ? 0 : Self.hasDelta))
-            bytes.write(raw: stored)
+            bytes.write(UInt32(record.encodedSize) | (delta == nil ? 0 : Self.hasDelta))
+            bytes.write(record)
             guard let delta else { continue }
             bytes.write(delta.baseVersion)
             bytes.write(delta.baseHash)

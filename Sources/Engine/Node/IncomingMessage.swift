@@ -176,7 +176,7 @@ struct IncomingMessage {
             node.reads.fail(
                 .refused(.conflict), of: request, from: sender, node.context, node.replica)
         case .promiseRelease:
-            node.replica.release(try decode(PromiseReleaseMessage.self), node.context)
+            try require(node.peerBatches.handleReleases(body.bytes, node.context, node.replica))
         case .forwardReply:
             node.atomicCommands.handleForwardReply(
                 try decode(ForwardCommandReplyMessage.self).response, of: request, from: sender,

@@ -291,7 +291,11 @@ package final class Node {
             IncomingMessage(kind, local: message, envelope).deliver(to: self)
         case .grepMemoryGranted(let stream): greps.requestBatches(stream, context)
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
-        case .read(let request): reads.read(request, context, replica)
+        case .read(let requests):
+            for request in requests {
+                reads.read(request, context, replica)
+                dispatchEvents()
+            }
         case .localCopyConfirmed(let queue):
             atomicCommands.proposer.confirmLocalCopy(of: queue, context, replica)
         case .roundDue(let queue): startRound(of: queue)
@@ -301,7 +305,13 @@ package final class Node {
         case .baseMissed(let key): atomicCommands.proposer.prepareNextRound(on: key)
         case .roundBlocked(let queue):
             atomicCommands.proposer.fenceBlockedRound(of: queue, context, replica)
-        case .accept(let request): writes.write(request, context, replica)
+        case .accept(let requests):
+            for request in requests {
+                writes.write(request, context, replica)
+                dispatchEvents()
+            }
+        case .transactionAccepted(let id, let version, let acks):
+            transactions.handleWrite(.written(version, acks: acks), for: id, context, replica)
         case .write(let write): writes.write(write, context, replica)
         case .mutate(let mutation, let client):
             writes.write(mutation, for: client, context, replica)

@@ -31,8 +31,8 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
     }
 }
 
-/// `promiseRelease`: releases a promise on a replica, because the proposer will not write under its
-/// ballot.
+/// An item of `promiseRelease`, after its 8-byte ID: releases a promise on a replica, because the
+/// proposer will not write under its ballot.
 package struct PromiseReleaseMessage: DecodablePeerMessage, WireValue {
     package static let kind = PeerMessageKind.promiseRelease
 

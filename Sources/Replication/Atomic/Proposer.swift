@@ -291,10 +291,10 @@ package struct Proposer {
             "the proposer of a conditional accept holds its promise, and needs one more owner")
         round.stage = .accepting
         let request = AcceptRequest(
-            record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
-            admission: admission, level: round.level)
-        request.base = round.base
-        context.emit(.accept(request))
+            record: record, purpose: .atomic(queue), isSingleRecord: true,
+            replies: round.forwardedReplies, admission: admission, level: round.level,
+            base: round.base)
+        context.emit(.accept([request]))
     }
 
     private func mayAcceptInOnePhase(

@@ -49,12 +49,12 @@ package enum ComponentEvent {
     case grepMemoryGranted(GrepStreamID)
 
     // Events about individual keys.
-    /// Requests a quorum read.
-    indirect case read(QuorumReadRequest)
+    /// Requests quorum reads.
+    case read([QuorumReadRequest])
     /// Requests replication of a record that already has a version.
     indirect case write(PendingWrite)
-    /// Requests phase 2 of a Paxos round or transaction for one record.
-    case accept(AcceptRequest)
+    /// Requests phase 2 of a Paxos round or transaction for each record.
+    case accept([AcceptRequest])
     /// Requests that a mutation be assigned a version and replicated as a plain write.
     indirect case mutate(Mutation, ClientWrite)
     /// Requests that an atomic command run on the proposer of its key.
@@ -75,6 +75,8 @@ package enum ComponentEvent {
     case roundDue(CommandQueue)
     /// A long transaction that has waited for a `TimeSlice` may take its next step.
     case stepDue(TransactionID)
+    /// A quorum has accepted a write of the transaction on the fast path.
+    case transactionAccepted(TransactionID, GrepvineVersion, acks: Int)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
@@ -112,29 +114,27 @@ package struct QuorumReadRequest {
     var isRetry = false
 }
 
-/// The write of one record of an atomic command or transaction; see `NodeContext.write`.
-package final class AcceptRequest {
+/// The replication of one record of an atomic command or transaction to all owners (Paxos phase 2).
+/// The record's version is the ballot.
+package struct AcceptRequest {
     let record: Record
     let purpose: PendingWrite.Purpose
-    let isSingleRecord: Bool
-    let replies: [UInt8]
+    /// Whether the record is valid without any other record being written. It is then applied to
+    /// the local store last. If another proposer has preempted the write, one rejection suffices
+    /// to retry safely, even while a third owner is down.
+    var isSingleRecord = false
+    /// Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
+    var replies: [UInt8] = []
     let admission: WriteAdmission
-    let level: GrepvineConsistency
-    let reservedOn: [NodeID]
-    let deltaBase: GrepvineKey
-    let delta: ValueDelta?
+    var level = GrepvineConsistency.quorum
+    /// The nodes on which a transaction has reserved the memory for the record.
+    var reservedOn: [NodeID] = []
+    /// The key of the record that this one was derived from, if not its own key.
+    var deltaBase: GrepvineKey?
+    /// The difference from that record, if the sender has it.
+    var delta: ValueDelta?
     /// Makes the accept conditional; see `AcceptBatchMessage.Suffix.base`.
     var base: GrepvineVersion?
-
-    init(
-        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool,
-        replies: [UInt8], admission: WriteAdmission, level: GrepvineConsistency = .quorum,
-        reservedOn: [NodeID] = [], base: GrepvineKey? = nil, delta: ValueDelta? = nil
-    ) {
-        (self.record, self.purpose, self.isSingleRecord) = (record, purpose, isSingleRecord)
-        (self.replies, self.admission, self.level) = (replies, admission, level)
-        (self.reservedOn, deltaBase, self.delta) = (reservedOn, base ?? record.key, delta)
-    }
 }
 
 extension NodeContext {
@@ -155,36 +155,19 @@ extension NodeContext {
         _ key: GrepvineKey, under ballot: GrepvineVersion?, for purpose: PendingRead.Purpose,
         atLeast: GrepvineVersion = .zero, isRetry: Bool = false, until deadline: Instant
     ) {
-        emit(
-            .read(
-                QuorumReadRequest(
-                    key: key, ballot: ballot, purpose: purpose, atLeast: atLeast,
-                    deadline: deadline, isRetry: isRetry)))
+        let request = QuorumReadRequest(
+            key: key, ballot: ballot, purpose: purpose, atLeast: atLeast, deadline: deadline,
+            isRetry: isRetry)
+        emit(.read([request]))
     }
 
-    /// Replicates the result of an atomic command or transaction to all owners (Paxos phase 2). The
-    /// record's version is the ballot.
-    ///
-    /// A single record is applied to the local store last. If another proposer has preempted the
-    /// write, one rejection then suffices to retry safely, even while a third owner is down.
-    ///
-    /// - Parameters:
-    ///   - isSingleRecord: Whether the record is valid without any other record being written.
-    ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
-    ///   - reservedOn: The nodes on which a transaction has reserved the memory for the record.
-    ///   - base: The key of the record that this one was derived from, if not its own key.
-    ///   - delta: The difference from that record, if the caller has it.
+    /// Replicates one record at QUORUM; see `AcceptRequest`.
     func write(
-        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
-        replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
-        level: GrepvineConsistency = .quorum, reservedOn: [NodeID] = [], base: GrepvineKey? = nil,
-        delta: ValueDelta? = nil
+        _ record: Record, for purpose: PendingWrite.Purpose, admission: WriteAdmission = .ordinary,
+        base: GrepvineKey? = nil
     ) {
-        emit(
-            .accept(
-                AcceptRequest(
-                    record, for: purpose, isSingleRecord: isSingleRecord, replies: replies,
-                    admission: admission, level: level, reservedOn: reservedOn, base: base,
-                    delta: delta)))
+        let request = AcceptRequest(
+            record: record, purpose: purpose, admission: admission, deltaBase: base)
+        emit(.accept([request]))
     }
 }

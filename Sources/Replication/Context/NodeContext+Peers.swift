@@ -69,14 +69,18 @@ extension NodeContext {
         _ kind: PeerMessageKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
         deadline: Instant? = nil
     ) -> Bool {
-        guard let index = peers.position(of: peer),
-            peers.all[index].isConnected || peers.all[index].isDialingBack
-        else { return false }
+        guard let index = connectedPeer(peer) else { return false }
         let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
         let header = FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
             clock: clock.latest.rawValue, deadline: UInt32(clamping: remaining))
         return peers.all[index].outbox.append(header, body)
+    }
+
+    /// The peer's index in the peer table, if frames may be added to its outbox.
+    func connectedPeer(_ node: NodeID) -> Int? {
+        guard let index = peers.position(of: node) else { return nil }
+        return peers.all[index].isConnected || peers.all[index].isDialingBack ? index : nil
     }
 
     /// The peer's index in the peer table, if forwarded commands and their replies may be sent to
@@ -99,7 +103,7 @@ extension NodeContext {
     /// The time in which this node reaches a majority, clamped to between 1 and 100 ms. Under load,
     /// the replies of even the nearest peer can take longer than the periodic measurements.
     package var quorumRoundTrip: Duration {
-        let nearest = peers.all.filter(\.isReachable).compactMap(\.health.latency).min()
+        let nearest = peers.all.lazy.compactMap { $0.isReachable ? $0.health.latency : nil }.min()
         let roundTrip = max(nearest ?? .zero, peers.distance.roundTrip ?? .zero)
         return min(max(.milliseconds(1), roundTrip), .milliseconds(100))
     }

@@ -598,16 +598,16 @@ extension WritePath {
             request.replies.count <= Self.maxFastPathValueSize
         else { return false }
         let end = context.operationDeadline
+        let deltaBase = request.deltaBase ?? request.record.key
         let hasBegun = request.record.withSource(in: replica.store) { source, hash in
             let delta =
-                request.delta
-                ?? Self.delta(source.value, against: request.deltaBase, context, replica)
+                request.delta ?? Self.delta(source.value, against: deltaBase, context, replica)
             return request.replies.withUnsafeBytes { replies in
                 begin(
                     source, hash, .none, until: end, usesFastReply: false,
                     accept: AcceptBatchMessage.Suffix(
                         request.admission, base: request.base, replies: replies),
-                    delta: delta.map { ($0, request.deltaBase) },
+                    delta: delta.map { ($0, deltaBase) },
                     defersLocalWrite: request.isSingleRecord, context)
             }
         }
@@ -676,6 +676,8 @@ extension WritePath {
         switch purposes.take(index) {
         case .cleanup: break
         case .atomic(let queue): context.emit(.roundAccepted(queue))
+        case .transaction(let id, _):
+            context.emit(.transactionAccepted(id, write.version, acks: write.requiredAcks))
         case let purpose:
             let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
             context.emit(.writeFinished(purpose, write.hash.partition, outcome))

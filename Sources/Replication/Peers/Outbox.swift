@@ -42,7 +42,8 @@ package final class Outbox {
     var hasCapacity: Bool { !isBlocked && count < limit / 2 }
 
     /// Appends an item (an ID and an optional payload) to the batch frame of its kind. Items of one
-    /// kind stay in order, and all of them precede the next frame that `append` adds.
+    /// kind stay in order, and all of them precede the next frame that `append` adds. Releases
+    /// keep their order with all other items, because one that overtook its prepare would be lost.
     ///
     /// - Returns: False if the item does not fit, and is left to the request's retry.
     @discardableResult
@@ -54,7 +55,13 @@ package final class Outbox {
             dropped += 1
             return false
         }
-        if let openFrame, count - openFrame.mark > Self.maxBatchFrameSize { closeFrame() }
+        if let (open, mark) = openFrame,
+            count - mark > Self.maxBatchFrameSize
+                || (open.kind == PeerMessageKind.promiseRelease.rawValue)
+                    != (kind == .promiseRelease)
+        {
+            closeFrame()
+        }
         if openFrame == nil { openFrame = (stamp(header(), id), frames.beginFrame()) }
         guard openFrame?.header.kind == kind.rawValue else {
             addToSideFrame(header, kind, id, payload)

@@ -950,9 +950,12 @@ extension LocalReplica {
     ) {
         guard let ballot else { return }
         let message = PromiseReleaseMessage(ballot: ballot, key: key, willRetry: willRetry)
+        let item = message.encoded()
         for owner in context.topology?.owners(of: Partition(of: key)) ?? []
         where owner != context.id {
-            _ = context.send(message, context.nextID(), to: owner)
+            let id = context.nextID()
+            guard let peer = context.connectedPeer(owner) else { continue }
+            _ = context.add(item, PromiseReleaseMessage.kind, id, toPeerAt: peer)
         }
         release(message, context)
     }

@@ -125,6 +125,20 @@ package struct PeerBatchHandler {
         return true
     }
 
+    /// Releases a batch of promises, without a reply. Returns false if the frame is malformed.
+    package func handleReleases(_ body: RawSpan, _ context: NodeContext, _ replica: LocalReplica)
+        -> Bool
+    {
+        var rest = body
+        while !rest.isEmpty {
+            guard (try? rest.read(UInt64.self)) != nil,
+                let message = try? PromiseReleaseMessage.read(from: &rest)
+            else { return false }
+            replica.release(message, context)
+        }
+        return true
+    }
+
     /// Merges a batch of accepts. Accepted records are acknowledged in one batch, and the others
     /// individually. Returns false if the frame is malformed.
     package mutating func handleAcceptBatch(

@@ -5,8 +5,8 @@ import GrepvineDistCore
 struct IntentReleases {
     struct Attempt: Sendable {
         var slots: ArraySlice<TransactionAttempt.KeySlot>
-        /// The keys whose writes release their intents.
-        let written: Set<GrepvineKey>
+        /// Whether a write has released the intent of each slot; empty if none has.
+        let writtenSlots: [Bool]
         let commit: CommitRecord.ID
         let willRetry: Bool
     }
@@ -42,10 +42,11 @@ struct IntentReleases {
         _ attempt: inout Attempt, _ commitIDs: inout CommitIDPool, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        for slot in attempt.slots.takeStep(keys: context.stepKeys, size: { $0.key.bytes.count })
-        where !attempt.written.contains(slot.key) {
+        let step = attempt.slots.takeStep(keys: context.stepKeys) { $0.key.bytes.count }
+        for index in step.indices where attempt.writtenSlots.isEmpty || !attempt.writtenSlots[index]
+        {
             replica.releaseEverywhere(
-                slot.ballot, on: slot.key, willRetry: attempt.willRetry, context)
+                step[index].ballot, on: step[index].key, willRetry: attempt.willRetry, context)
         }
         guard attempt.slots.isEmpty else {
             context.reportProgress(of: attempt.commit)

@@ -35,7 +35,7 @@ struct SpaceReservations {
 
     mutating func record(free: ReplicaSpace, of node: NodeID, now: Instant) {
         accounts[node, default: Account()].free = free
-        accounts[node]?.reportedAt = now
+        accounts[node, default: Account()].reportedAt = now
     }
 
     /// Returns true if the caller should ask the node for a new report.
@@ -60,15 +60,15 @@ struct SpaceReservations {
                 || account.reserved.memory + need.memory <= account.free.memory / divisor,
             need.log == 0 || account.reserved.log + need.log <= account.free.log / divisor
         else { return false }
-        accounts[node]?.reserved += need
+        accounts[node, default: Account()].reserved += need
         return true
     }
 
     mutating func release(_ claim: SpaceClaim) {
         for node in claim.granted {
             let need = claim.need(on: node)
-            accounts[node]?.reserved -= need
-            accounts[node]?.free -= need
+            accounts[node, default: Account()].reserved -= need
+            accounts[node, default: Account()].free -= need
         }
     }
 }
@@ -79,8 +79,9 @@ struct SpaceClaim {
     private(set) var growth: [NodeID: Int] = [:]
     /// The most that the transaction appends to any owner's log; 0 for a small removal.
     private var logBytes = 0
-    /// The distinct sets of owners of the written keys, each with the rule for its quorums.
-    private var ownerSets: [(owners: [NodeID], rule: QuorumRule)] = []
+    /// The distinct sets of owners of the written keys, each with the rule for its quorums and the
+    /// growth of its keys.
+    private var ownerSets: [(owners: [NodeID], rule: QuorumRule, bytes: Int)] = []
     var granted: [NodeID] = []
     var refused: [NodeID] = []
     /// The owners that were asked for their free space and have not replied.
@@ -93,12 +94,21 @@ struct SpaceClaim {
         if writes.admission != .removal || writes.recordBytes > Self.maxSmallRemoval {
             logBytes = 2 * writes.recordBytes + writes.chunkBytes
         }
+        let topology = context.topology
         for (partition, bytes) in writes.growth {
-            let owners = context.topology?.owners(of: partition) ?? []
             let rule = context.quorumRule(of: partition)
-            if !ownerSets.contains(where: { $0 == (owners, rule) }) {
-                ownerSets.append((owners, rule))
+            let count = topology?.ownerIndexes(of: partition).count
+            let known = ownerSets.firstIndex { set in
+                set.rule == rule && set.owners.count == count
+                    && set.owners.allSatisfy { topology?.isOwner($0, of: partition) == true }
             }
+            if let known {
+                ownerSets[known].bytes += bytes
+            } else {
+                ownerSets.append((topology?.owners(of: partition) ?? [], rule, bytes))
+            }
+        }
+        for (owners, _, bytes) in ownerSets {
             for owner in owners { growth[owner, default: 0] += bytes }
         }
     }
@@ -114,7 +124,7 @@ struct SpaceClaim {
 
     /// Whether enough owners of every key have the space.
     func isGranted(at level: GrepvineConsistency) -> Bool {
-        ownerSets.allSatisfy { owners, rule in
+        ownerSets.allSatisfy { owners, rule, _ in
             owners.count { granted.contains($0) }
                 >= level.required(of: owners.count, under: rule)
         }

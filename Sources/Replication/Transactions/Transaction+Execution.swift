@@ -8,6 +8,7 @@ extension Transaction {
         var database = database
         switch body {
         case .commands(let commands):
+            named.reserveCapacity(commands.count)
             for command in commands {
                 database = Self.selectedDatabase(command) ?? database
                 Self.appendKeys(of: command, in: database, to: &named)
@@ -17,13 +18,9 @@ extension Transaction {
         }
         // Invalid keys are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.
-        if named.count == 1, watched.isEmpty {
-            return GrepvineKey.isValid(named[0].bytes) ? named : []
-        }
-        var seen: Set<GrepvineKey> = []
-        return (named + watched.keys.sorted()).filter {
-            GrepvineKey.isValid($0.bytes) && seen.insert($0).inserted
-        }
+        if !watched.isEmpty { named += watched.keys.sorted() }
+        named.removeAll { !GrepvineKey.isValid($0.bytes) }
+        return named.count > 1 ? OrderedKeySet(named).elements : named
     }
 
     /// The total size of the commands or the script's arguments in bytes.
@@ -98,6 +95,7 @@ extension Transaction {
             return working.keep(reply)
         case .commands(let commands):
             var replies: [CommandReply] = []
+            replies.reserveCapacity(commands.count)
             for command in commands {
                 guard working.meter.beginCommand() else { break }
                 let reply = perform(command, in: &working, engine)

@@ -23,8 +23,8 @@ struct TransactionAttempt: Sendable {
 
     /// The keys in the order in which their reads began.
     private(set) var slots: [KeySlot] = []
-    /// The index of each of `slots`, once there are too many to search.
-    private var positions: [GrepvineKey: Int] = [:]
+    /// The keys of `slots`.
+    private(set) var keys = OrderedKeySet()
     private var deltaBases = 0
     /// The chunks that were read (docs/design/data-types.md). They are immutable, so a transaction
     /// locks only their collection.
@@ -47,7 +47,6 @@ struct TransactionAttempt: Sendable {
     private(set) var rewrittenCommand: ArgumentVector?
     private(set) var messages: [(channel: [UInt8], payload: [UInt8])] = []
 
-    private static let maxSearchedSlots = 8
     /// The most deltas in a commit record. Its recovery reads all of their bases at once.
     private static let maxDeltas = 128
 
@@ -55,29 +54,23 @@ struct TransactionAttempt: Sendable {
     var inputCount: Int { slots.count + chunks.count }
 
     /// The values for a run: those that were read, without the evicted collections.
-    var inputs: [GrepvineKey: StoredValue?] {
-        var inputs = chunks
-        inputs.reserveCapacity(inputCount)
-        for slot in slots { inputs[slot.key] = .some(slot.value) }
-        for key in evicted { inputs[key] = .some(nil) }
+    var inputs: TransactionInputs {
+        var inputs = TransactionInputs(chunks, keys: keys, values: slots.map(\.value))
+        for key in evicted { inputs.set(key, to: nil) }
         return inputs
     }
 
-    subscript(key: GrepvineKey) -> KeySlot? { position(of: key).map { slots[$0] } }
-
-    private func position(of key: GrepvineKey) -> Int? {
-        positions.isEmpty ? slots.firstIndex { $0.key == key } : positions[key]
-    }
+    subscript(key: GrepvineKey) -> KeySlot? { keys.position(of: key).map { slots[$0] } }
 
     /// Prepares to read more keys and chunks. Takes the chunks that the local replica has, and
     /// returns the rest.
     mutating func prepareToRead(
         _ keys: [GrepvineKey], _ context: NodeContext, _ replica: LocalReplica
     ) -> [GrepvineKey] {
-        // Growing a large dictionary would stall the node.
+        // Growing a large table would stall the node.
         let count = slots.count + keys.count
         slots.reserveCapacity(count)
-        if count > Self.maxSearchedSlots { positions.reserveCapacity(count) }
+        self.keys.reserveCapacity(count)
         guard keys.last.map({ InternalKey.contains($0.bytes) }) == true else { return keys }
         return keys.filter { key in
             guard InternalKey.contains(key.bytes), let chunk = replica.localValue(of: key, context)
@@ -90,10 +83,9 @@ struct TransactionAttempt: Sendable {
 
     /// Gives a slot to a key whose read begins.
     mutating func add(_ key: GrepvineKey, under ballot: GrepvineVersion?) {
-        costlyInvariant(position(of: key) == nil, "an attempt reads '\(key)' once")
+        let isNew = keys.insert(key)
+        invariant(isNew, "an attempt reads each key once")
         slots.append(KeySlot(key: key, ballot: ballot))
-        guard slots.count > Self.maxSearchedSlots else { return }
-        for index in positions.count..<slots.count { positions[slots[index].key] = index }
     }
 
     /// Records the outcome of reading a key or a chunk.
@@ -114,7 +106,7 @@ struct TransactionAttempt: Sendable {
             if value == nil { unavailableChunks[key] = wasEvicted }
             return
         }
-        guard let index = position(of: key), slots[index].version == nil else {
+        guard let index = keys.position(of: key), slots[index].version == nil else {
             invariantFailure("the read of '\(key)' belongs to this attempt, and finishes once")
         }
         (slots[index].value, slots[index].version) = (value, outcome.comparedVersion)

@@ -101,8 +101,7 @@ package struct TransactionCoordinator {
             return beginAttempt(run, context, replica)
         }
         let members = run.members
-        var (keys, seen) = (run.keys, Set<GrepvineKey>())
-        if members.count > 1 { keys = members.flatMap(\.keys).filter { seen.insert($0).inserted } }
+        let keys = members.count > 1 ? OrderedKeySet(members.flatMap(\.keys)).elements : run.keys
         run.stage = .queued(followsFailure: false)
         transactionQueue.add(run.id, keys: keys, weight: members.reduce(0) { $0 + $1.weight })
         joinGroupInProgress(run, context, replica)
@@ -178,11 +177,8 @@ package struct TransactionCoordinator {
             let keys = progress.takeStep(context, replica)
             run.stage = .reading(progress)
             addSlots(for: keys, to: run, context)
-            for key in keys {
-                read(
-                    key, for: run, removalBound: run.transaction.watched[key]?.removalBound, context
-                )
-            }
+            let watched = run.transaction.watched
+            read(keys, for: run, context) { watched[$0]?.removalBound }
         case .validating(var progress):
             invariant(run.attempt.intents == nil, rule: "C10", "a validated block has no locks")
             guard progress.failure == nil, !progress.remaining.isEmpty else {
@@ -190,11 +186,8 @@ package struct TransactionCoordinator {
             }
             let keys = progress.takeStep(context, replica)
             run.stage = .validating(progress)
-            for key in keys {
-                let wasAbsent = run.attempt[key]?.version == .zero
-                read(
-                    key, for: run, removalBound: wasAbsent ? run.attempt.removalBound : nil, context
-                )
+            read(keys, for: run, context) {
+                run.attempt[$0]?.version == .zero ? run.attempt.removalBound : nil
             }
         case .writing(let target, let changes, let progress):
             continueWriting(target, changes, progress, of: run, context, replica)
@@ -218,14 +211,22 @@ package struct TransactionCoordinator {
         reportProgress(of: run, context)
     }
 
+    /// Starts the reads of a step.
     private func read(
-        _ key: GrepvineKey, for run: RunningTransaction, removalBound: HybridTimestamp?,
-        _ context: NodeContext
+        _ keys: ArraySlice<GrepvineKey>, for run: RunningTransaction, _ context: NodeContext,
+        removalBound: (GrepvineKey) -> HybridTimestamp?
     ) {
-        context.read(
-            key, under: run.attempt[key]?.ballot,
-            for: .transaction(run.id, run.attempt.intents?.commit, removalBound: removalBound),
-            isRetry: run.history.conflicts > 0, until: context.operationDeadline)
+        let (id, commit, deadline) = (
+            run.id, run.attempt.intents?.commit, context.operationDeadline
+        )
+        let requests = keys.map { key in
+            QuorumReadRequest(
+                key: key,
+                ballot: run.attempt.keys.position(of: key).flatMap { run.attempt.slots[$0].ballot },
+                purpose: .transaction(id, commit, removalBound: removalBound(key)), atLeast: .zero,
+                deadline: deadline, isRetry: run.history.conflicts > 0)
+        }
+        context.emit(.read(requests))
     }
 
     /// Executes a transaction that has read its keys. If that took long, a replica may have ended
@@ -445,7 +446,7 @@ package struct TransactionCoordinator {
         if let commit = run.attempt.intents.take()?.commit {
             let attempt = IntentReleases.Attempt(
                 slots: run.attempt.slots[...],
-                written: hasWritten ? run.changes?.writes.keys ?? [] : [],
+                writtenSlots: hasWritten ? run.changes?.writes.writtenSlots ?? [] : [],
                 commit: commit, willRetry: willRetry)
             releases.begin(attempt, &commitIDs, context, replica)
         }
@@ -949,19 +950,20 @@ extension TransactionCoordinator {
         reportProgress(of: run, context)
         // Writes that have the same admission everywhere are sent in batches, and as deltas.
         let isReserved = changes.space.isGrantedEverywhere
-        for record in step {
+        let purpose = PendingWrite.Purpose.transaction(run.id, isCommitted: run.isCommitted)
+        let level = run.transaction.writeLevel
+        let requests = step.map { record in
             costlyInvariant(
                 target == .chunks || run.attempt[record.key]?.ballot == record.version, rule: "C2",
                 "'\(record.key)' is written under the ballot of its intent")
-            context.write(
-                record, for: .transaction(run.id, isCommitted: run.isCommitted),
-                isSingleRecord: target == .keys && keyCount == 1,
-                admission: isReserved ? .reserved : changes.writes.admission,
-                level: run.transaction.writeLevel,
+            return AcceptRequest(
+                record: record, purpose: purpose, isSingleRecord: target == .keys && keyCount == 1,
+                admission: isReserved ? .reserved : changes.writes.admission, level: level,
                 reservedOn: isReserved ? [] : changes.space.granted,
-                base: changes.writes.chunkBases[record.key],
+                deltaBase: changes.writes.chunkBases[record.key],
                 delta: changes.writes.deltas[record.key])
         }
+        context.emit(.accept(requests))
     }
 
     /// Handles the end of one write.

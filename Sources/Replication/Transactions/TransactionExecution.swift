@@ -51,7 +51,7 @@ package struct TransactionTask: Sendable {
         if execution.isComplete, !execution.changes.isEmpty, attempt.intents != nil {
             execution.writes = TransactionWrites(
                 execution.changes, of: attempt, chunkSize: commandContext.chunkSize)
-            execution.changes = [:]
+            execution.changes = []
         }
         return execution
     }
@@ -80,7 +80,7 @@ package struct TransactionTask: Sendable {
 
     /// Runs the transaction, and then followers until one of them or the group reaches a limit.
     private func perform(
-        with followers: ArraySlice<TransactionGroup.Member>, on values: [GrepvineKey: StoredValue?],
+        with followers: ArraySlice<TransactionGroup.Member>, on values: TransactionInputs,
         _ engine: (any ScriptEngine)?,
         clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionRunResult {
@@ -133,7 +133,7 @@ final class TransactionRunResult: Sendable {
     }
 
     /// Whether the run has seen these values, so that another one would only repeat it.
-    func holds(for values: [GrepvineKey: StoredValue?]) -> Bool {
+    func holds(for values: TransactionInputs) -> Bool {
         context.entries.allSatisfy { values[$0.key] == .some($0.original) }
     }
 }
@@ -154,8 +154,8 @@ package struct TransactionExecution: Sendable {
     private(set) var assumedPartitions: Set<Partition> = []
     /// The result of a run that has lacked nothing, but has relied on local copies.
     private(set) var provisional: TransactionRunResult?
-    /// The keys to write and their new values.
-    fileprivate(set) var changes: [GrepvineKey: StoredValue?] = [:]
+    /// The keys to write, in ascending order, and their new values.
+    fileprivate(set) var changes: [TransactionWrites.Change] = []
     /// Whether the run has had all of its inputs, and has stayed within its limits.
     private(set) var isComplete = true
     /// The records that a long run has derived, in place of `changes`.
@@ -163,7 +163,7 @@ package struct TransactionExecution: Sendable {
 
     fileprivate init(
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
-        _ values: [GrepvineKey: StoredValue?], of attempt: TransactionAttempt
+        _ values: TransactionInputs, of attempt: TransactionAttempt
     ) {
         let result = ended.context
         (replies, meter, messages) = (ended.replies, result.meter, result.messages)
@@ -183,8 +183,6 @@ package struct TransactionExecution: Sendable {
             isComplete = false
             return
         }
-        // A collection of which a chunk was evicted is deleted.
-        for key in attempt.evicted { changes[key] = .some(nil) }
         for entry in result.entries {
             // The delete of a missing key replaces its placeholder (rule C7).
             let replacesPlaceholder =
@@ -193,18 +191,27 @@ package struct TransactionExecution: Sendable {
             if replacesPlaceholder || entry.effects.contains(.overwritten)
                 || entry.effects.contains(.updated) && entry.value != entry.original
             {
-                changes[entry.key] = .some(entry.value)
+                if changes.isEmpty { changes.reserveCapacity(result.entries.count) }
+                changes.append((entry.key, entry.value))
             }
         }
+        // A collection of which a chunk was evicted is deleted.
+        for key in attempt.evicted where !changes.contains(where: { $0.key == key }) {
+            changes.append((key, nil))
+        }
+        changes.sort { $0.key < $1.key }
     }
 }
 
 /// The records that a transaction writes, and what follows from them.
 struct TransactionWrites: Sendable {
+    typealias Change = (key: GrepvineKey, value: StoredValue?)
+
     private(set) var chunks: [Record] = []
     /// The records of the keys themselves, in ascending order.
     private(set) var records: [Record] = []
-    private(set) var keys: Set<GrepvineKey> = []
+    /// Whether each slot of the attempt has a record.
+    private(set) var writtenSlots: [Bool]
     /// The values of `records` that are much shorter as differences from the ones that were read.
     private(set) var deltas: [GrepvineKey: ValueDelta] = [:]
     /// The key of the record from which each chunk was probably derived.
@@ -221,19 +228,24 @@ struct TransactionWrites: Sendable {
     /// Approximate bytes that a record's header and index entry take.
     private static let recordOverhead = 48
 
-    init(_ changes: [GrepvineKey: StoredValue?], of attempt: TransactionAttempt, chunkSize: Int) {
+    init(_ changes: [Change], of attempt: TransactionAttempt, chunkSize: Int) {
         var dataGrowth = 0
-        keys.reserveCapacity(changes.count)
-        for (key, value) in changes.sorted(by: { $0.key < $1.key }) {
-            guard let slot = attempt[key], let ballot = slot.ballot else {
+        writtenSlots = Array(repeating: false, count: attempt.slots.count)
+        records.reserveCapacity(changes.count)
+        growth.reserveCapacity(min(changes.count, Partition.count))
+        for (key, value) in changes {
+            guard let position = attempt.keys.position(of: key),
+                let ballot = attempt.slots[position].ballot
+            else {
                 invariantFailure(
                     rule: "C1", "'\(key)' was read under an intent before it is written")
             }
+            let slot = attempt.slots[position]
             let old = slot.value
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
             let record = Record(key, split?.value ?? value, ballot)
             records.append(record)
-            keys.insert(key)
+            writtenSlots[position] = true
             recordBytes += Self.size(of: key, record.value.count)
             // A base that expires by itself could be gone when the delta is needed.
             if let base = slot.base, base.expiry == nil || base.expiry == record.expiry {
@@ -253,7 +265,7 @@ struct TransactionWrites: Sendable {
             growth[Partition(of: key), default: 0] += size - oldSize
             dataGrowth += size - oldSize
         }
-        batchSize = RecordStore.size(ofBatch: chunks + records)
+        batchSize = RecordStore.size(ofBatch: chunks) + RecordStore.size(ofBatch: records)
         admission = dataGrowth <= 0 ? .removal : .ordinary
     }
 

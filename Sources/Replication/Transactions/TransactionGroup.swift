@@ -28,7 +28,7 @@ struct TransactionGroup: Sendable {
 
     /// The members after the leader, in order.
     private(set) var followers: [Member] = []
-    private var keys: Set<GrepvineKey> = []
+    private var keys = OrderedKeySet()
     private var (weight, bytes) = (0, 0)
 
     var isEmpty: Bool { followers.isEmpty }
@@ -45,7 +45,7 @@ struct TransactionGroup: Sendable {
         -> [GrepvineKey]?
     {
         if followers.isEmpty {
-            (keys, weight) = (Set(leader.keys), leader.weight)
+            (keys, weight) = (OrderedKeySet(leader.keys), leader.weight)
             bytes = leader.keys.reduce(0) { $0 + size($1) }
         }
         let count = followers.count
@@ -57,7 +57,7 @@ struct TransactionGroup: Sendable {
                 member.transaction.writeLevel == leader.transaction.writeLevel,
                 !leader.transaction.isBlind || member.transaction.isBlind
             else { break }
-            for key in member.keys where keys.insert(key).inserted { added.append(key) }
+            for key in member.keys where keys.insert(key) { added.append(key) }
             (weight, bytes) = (weight + member.weight, total)
             followers.append(member)
         }

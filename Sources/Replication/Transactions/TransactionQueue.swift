@@ -4,8 +4,15 @@ import GrepvineDistCore
 /// declare a common key run one after another in order of arrival, so that they never conflict.
 /// The total size of the running transactions is bounded too.
 package struct TransactionQueue {
+    /// The transactions that declare one key, in order of arrival.
+    private struct Line {
+        var key = GrepvineKey([])
+        var ids: [TransactionID] = []
+    }
+
     private struct Entry {
-        let keys: [GrepvineKey]
+        /// The slots of its keys.
+        let slots: [Int]
         let weight: Int
         /// Number of keys on which an earlier transaction is queued or running.
         var blockedKeys = 0
@@ -16,9 +23,14 @@ package struct TransactionQueue {
     private static let maxRunningWeight = 16_384
     /// Transactions up to this weight do not wait for the running ones to get lighter.
     private static let maxLightWeight = 16
+    /// The most lines and entries for which an empty queue keeps its storage.
+    private static let maxSpare = 4096
 
     private var entries: [TransactionID: Entry] = [:]
-    private var byKey: [GrepvineKey: [TransactionID]] = [:]
+    private var slots: [GrepvineKey: Int] = [:]
+    /// The lines, by slot. One that is not in use keeps its storage.
+    private var lines: [Line] = []
+    private var freeSlots: [Int] = []
     /// The transactions that are first in the queues of all their keys, and have not started.
     private var light: ArraySlice<TransactionID> = []
     private var heavy: ArraySlice<TransactionID> = []
@@ -34,13 +46,19 @@ package struct TransactionQueue {
     /// Adds a transaction with distinct `keys`. See `RunningTransaction.weight`.
     mutating func add(_ id: TransactionID, keys: [GrepvineKey], weight: Int) {
         invariant(entries[id] == nil, "a transaction is queued once")
-        var entry = Entry(keys: keys, weight: weight)
-        for key in keys {
-            if byKey[key] != nil { entry.blockedKeys += 1 }
-            byKey[key, default: []].append(id)
-        }
-        entries[id] = entry
-        if entry.blockedKeys == 0 { markReady(id, weight: weight) }
+        let slots = keys.map { join($0, id) }
+        let blockedKeys = slots.count { lines[$0].ids.count > 1 }
+        entries[id] = Entry(slots: slots, weight: weight, blockedKeys: blockedKeys)
+        if blockedKeys == 0 { markReady(id, weight: weight) }
+    }
+
+    /// Appends a transaction to the line of a key, and returns the line's slot.
+    private mutating func join(_ key: GrepvineKey, _ id: TransactionID) -> Int {
+        let slot = slots[key] ?? freeSlots.popLast() ?? lines.count
+        if slot == lines.count { lines.append(Line()) }
+        if lines[slot].ids.isEmpty { (slots[key], lines[slot].key) = (slot, key) }
+        lines[slot].ids.append(id)
+        return slot
     }
 
     private mutating func markReady(_ id: TransactionID, weight: Int) {
@@ -50,26 +68,27 @@ package struct TransactionQueue {
     /// Returns a transaction that may start, which counts as running from now on.
     package mutating func takeReady() -> TransactionID? {
         guard let id = light.popFirst() ?? (canStartHeavy ? heavy.popFirst() : nil),
-            let weight = entries[id]?.weight
+            var entry = entries[id]
         else { return nil }
-        entries[id]?.isRunning = true
-        if weight > Self.maxLightWeight { runningWeight += weight }
+        entry.isRunning = true
+        entries[id] = entry
+        if entry.weight > Self.maxLightWeight { runningWeight += entry.weight }
         return id
     }
 
     /// Whether another transaction waits for a running one.
     func hasSuccessors(_ id: TransactionID) -> Bool {
-        entries[id]?.keys.contains { byKey[$0]?.last != id } ?? false
+        entries[id]?.slots.contains { lines[$0].ids.last != id } ?? false
     }
 
     /// Whether a transaction with this key is queued or running.
-    func contains(_ key: GrepvineKey) -> Bool { byKey[key] != nil }
+    func contains(_ key: GrepvineKey) -> Bool { slots[key] != nil }
 
     /// For the newest transaction, returns a running one that it waits for, and those that are
     /// directly before it on its keys.
     func blockers(of id: TransactionID) -> (running: TransactionID, previous: [TransactionID])? {
         guard let entry = entries[id], entry.blockedKeys > 0 else { return nil }
-        let queues = entry.keys.compactMap { byKey[$0]?.dropLast() }
+        let queues = entry.slots.map { lines[$0].ids.dropLast() }
         let running = queues.compactMap(\.first).first { entries[$0]?.isRunning == true }
         return running.map { ($0, queues.compactMap(\.last)) }
     }
@@ -84,14 +103,13 @@ package struct TransactionQueue {
     {
         guard let leader = entries[id], leader.isRunning else { return }
         // The number of chosen transactions at the front of each key's queue.
-        var chosen = Dictionary(uniqueKeysWithValues: leader.keys.map { ($0, 1) })
-        for key in leader.keys {
-            let queue = (byKey[key] ?? []).prefix(limit)
-            for next in queue.dropFirst(chosen[key] ?? 1) {
-                guard let keys = entries[next]?.keys,
-                    keys.allSatisfy({ byKey[$0]?[chosen[$0] ?? 0] == next }), accepts(next)
+        var chosen = Dictionary(uniqueKeysWithValues: leader.slots.map { ($0, 1) })
+        for slot in leader.slots {
+            for next in lines[slot].ids.prefix(limit).dropFirst(chosen[slot] ?? 1) {
+                guard let slots = entries[next]?.slots,
+                    slots.allSatisfy({ lines[$0].ids[chosen[$0] ?? 0] == next }), accepts(next)
                 else { break }
-                for key in keys { chosen[key, default: 0] += 1 }
+                for slot in slots { chosen[slot, default: 0] += 1 }
             }
         }
     }
@@ -106,22 +124,28 @@ package struct TransactionQueue {
         } else if entry.weight > Self.maxLightWeight {
             runningWeight -= entry.weight
         }
-        let unblocked = entry.keys.compactMap { leave($0, id) }
+        let unblocked = entry.slots.compactMap { leave($0, id) }
         for next in unblocked { markReady(next, weight: entries[next]?.weight ?? 0) }
-        if entries.isEmpty { self = TransactionQueue() }
+        if entries.isEmpty, max(lines.count, entries.capacity) > Self.maxSpare {
+            self = TransactionQueue()
+        }
         return unblocked
     }
 
     /// Removes a transaction from one key's queue. Returns its successor if that may now start.
-    private mutating func leave(_ key: GrepvineKey, _ id: TransactionID) -> TransactionID? {
-        guard let position = byKey[key]?.firstIndex(of: id) else { return nil }
-        byKey[key]?.remove(at: position)
-        guard let next = byKey[key]?.first else {
-            byKey[key] = nil
+    private mutating func leave(_ slot: Int, _ id: TransactionID) -> TransactionID? {
+        guard let position = lines[slot].ids.firstIndex(of: id) else { return nil }
+        lines[slot].ids.remove(at: position)
+        guard let next = lines[slot].ids.first else {
+            slots[lines[slot].key] = nil
+            freeSlots.append(slot)
+            lines[slot].key = GrepvineKey([])
+            if lines[slot].ids.capacity > 16 { lines[slot].ids = [] }
             return nil
         }
-        guard position == 0 else { return nil }
-        entries[next]?.blockedKeys -= 1
-        return entries[next]?.blockedKeys == 0 ? next : nil
+        guard position == 0, var entry = entries[next] else { return nil }
+        entry.blockedKeys -= 1
+        entries[next] = entry
+        return entry.blockedKeys == 0 ? next : nil
     }
 }

@@ -295,6 +295,18 @@ struct TransactionQueueTests {
         #expect(followers(atMost: 2) == [3, 5])
     }
 
+    @Test("a key that takes the slot of another one inherits nothing")
+    func reusedSlot() {
+        var queue = TransactionQueue()
+        queue.add(1, keys: ["a"], weight: 1)
+        queue.remove(1)
+        queue.add(2, keys: ["b"], weight: 1)
+        #expect(!queue.contains("a") && queue.contains("b"))
+        queue.add(3, keys: ["a"], weight: 1)
+        let started = [queue.takeReady(), queue.takeReady(), queue.takeReady()]
+        #expect(started == [2, 3, nil])
+    }
+
     @Test("a heavy transaction waits for other heavy ones, and a light one passes it")
     func weight() {
         var queue = TransactionQueue()

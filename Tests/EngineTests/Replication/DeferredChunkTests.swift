@@ -24,7 +24,7 @@ struct DeferredChunkTests {
                 commands.map { ArgumentVector($0.split(separator: " ").map { Array($0.utf8) }) }))
         func run() -> (reply: CommandReply, missing: TransactionContext.MissingInput?) {
             var context = TransactionContext(
-                values,
+                TransactionInputs(values),
                 AtomicCommand.Context(now: GrepvineTime(milliseconds: 1), maxValueSize: 1000))
             let reply = block.run(in: &context, engine: nil)
             return (reply, context.missingInput)

@@ -107,7 +107,8 @@ struct LargeCollectionTests {
         let root = StoredValue(
             Array("\t2\n\ta\t9\t10000000\t0\n\tb\t9\t10000000\t5\n".utf8), .chunkedSet)
         let context = AtomicCommand.Context(now: GrepvineTime(milliseconds: 1), maxValueSize: 2000)
-        var transaction = TransactionContext(["from": root, "to": root], context)
+        var transaction = TransactionContext(
+            TransactionInputs(["from": root, "to": root]), context)
         #expect(
             transaction.perform(AtomicCommand("renamenx", "from", "to").arguments) == .integer(0))
         _ = transaction.perform(AtomicCommand("smove", "from", "to", "member").arguments)

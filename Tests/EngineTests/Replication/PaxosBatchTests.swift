@@ -167,7 +167,38 @@ struct PaxosBatchTests {
         #expect(node.node.watermark < ballot.clock)
     }
 
-    @Test("a truncated batch frame is counted as invalid", arguments: UInt8(113)...116)
+    @Test("the releases of a transaction share one frame per peer")
+    func releases() {
+        let reads = Self.keys.map { ["GET", $0] }
+        let (reply, frames) = cluster.call([["MULTI"], ["SET", "a", "v"]] + reads + [["EXEC"]])
+        #expect(reply.hasSuffix("*31\r\n+OK\r\n" + repeated("$-1\r\n")))
+        #expect(frames[.promiseRelease] == 2)
+        #expect(isIdle)
+    }
+
+    @Test("a release neither overtakes an item of another kind nor is overtaken by one")
+    func releaseOrder() {
+        func bytes(of frames: [[PeerMessageKind]]) -> [UInt8] {
+            let outbox = Outbox(limit: 1 << 20)
+            for kinds in frames {
+                for kind in kinds {
+                    outbox.add(FrameHeader(kind: kind.rawValue, requestID: 0, epoch: 2), kind, 1)
+                }
+                outbox.closeFrame()
+            }
+            var bytes: [UInt8] = []
+            outbox.drain { bytes += $0 }
+            return bytes
+        }
+        let frames: [[PeerMessageKind]] = [
+            [.promiseRelease], [.prepareBatch], [.promiseRelease, .promiseRelease], [.prepareBatch],
+        ]
+        #expect(bytes(of: [frames.flatMap { $0 }]) == bytes(of: frames))
+    }
+
+    @Test(
+        "a truncated batch frame is counted as invalid",
+        arguments: [71, 113, 114, 115, 116] as [UInt8])
     func truncated(kind: UInt8) {
         let (test, peer) = (cluster.nodes[0], cluster.nodes[1].node.id)
         for count in 1..<12 {

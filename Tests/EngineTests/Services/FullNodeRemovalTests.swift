@@ -170,10 +170,10 @@ extension TransactionWrites {
     /// The writes of a transaction that creates strings of `size` bytes.
     init(creating keys: [GrepvineKey], size: Int) {
         var attempt = TransactionAttempt()
-        var changes: [GrepvineKey: StoredValue?] = [:]
+        var changes: [Change] = []
         for key in keys {
             attempt.add(key, under: .zero)
-            changes[key] = StoredValue([UInt8](repeating: 0, count: size))
+            changes.append((key, StoredValue([UInt8](repeating: 0, count: size))))
         }
         self.init(changes, of: attempt, chunkSize: ChunkedWrite.defaultChunkSize)
     }
