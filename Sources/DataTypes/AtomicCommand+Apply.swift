@@ -16,6 +16,8 @@ extension AtomicCommand {
         /// the reply fits into a frame between nodes.
         package var maxLoadSize: Int
         package var chunkSize = ChunkedWrite.defaultChunkSize
+        /// Whether the node is full, so that removing an element must free its memory at once.
+        package var isShortOfSpace = false
         /// Whether a collection under the command's key can be split into chunks. If not,
         /// `maxValueSize` limits the entire collection.
         var allowsChunks = true

@@ -292,6 +292,22 @@ struct CollectionFormTests {
         #expect(dropped == old.filter { !new.contains($0) })
     }
 
+    @Test("a removal frees its line at once only on a full node", arguments: [false, true])
+    func removal(isShortOfSpace: Bool) throws {
+        var keyspace = Self.forms[1]
+        var value = keyspace.records["hash"]
+        let before = RootRecord.chunkNames(in: try #require(value).bytes)
+        value?.chunks = ChunkCache { [records = keyspace.records] in
+            records[InternalKey.chunk($0, of: "hash")]?.bytes
+        }
+        var context = AtomicCommand.Context.inspection
+        (context.chunkSize, context.isShortOfSpace) = (keyspace.chunkSize, isShortOfSpace)
+        #expect(AtomicCommand("hdel", "f40").apply(to: &value, context) == .integer(1))
+        keyspace.write(value, to: "hash")
+        let after = RootRecord.chunkNames(in: try #require(keyspace.records["hash"]).bytes)
+        #expect((after != before) == isShortOfSpace)
+    }
+
     @Test("rewriting a chunk drops the lines that its patch removes", arguments: ["hash", "zset"])
     func rewrite(_ key: String) throws {
         var keyspace = Self.forms[1]

@@ -96,12 +96,15 @@ struct CollectionContext: Sendable {
     let maxLoadSize: Int
     /// The size in bytes of a long list's chunks; nil if the collection cannot be chunked.
     let chunkSize: Int?
+    /// Whether a removed line may stay in its chunk, behind a patch.
+    let keepsRemovedLines: Bool
 
     init(_ value: StoredValue?, _ context: AtomicCommand.Context) {
         (chunks, now, maxLoadSize) = (value?.chunks, context.now, context.maxLoadSize)
         // Without chunks, the limit applies to the whole collection instead.
         maxElementSize = context.allowsChunks ? context.maxValueSize : .max
         chunkSize = context.allowsChunks ? context.chunkSize : nil
+        keepsRemovedLines = !context.isShortOfSpace
     }
 
     /// Whether a collection of this size is stored in one record.

@@ -249,7 +249,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     ///
     /// The caller must not hold the chunk's text, which would then be copied.
     mutating func replace(
-        _ range: Range<Int>, of index: Int, with lines: [UInt8], _ cache: ChunkCache?
+        _ range: Range<Int>, of index: Int, with lines: [UInt8], mayPatch: Bool = true,
+        _ cache: ChunkCache?
     ) throws(CommandFailure) {
         guard index < chunks.count else { return insertChunk(lines, at: index) }
         try open(index, cache)
@@ -264,7 +265,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         let text = unstored[slot].text
         if added < 0 { Position.adjust(&unstored[slot].bound, toChunk: text) }
         // In the root record, a line that begins with a tab would be taken for a chunk's.
-        guard var patch = unstored[slot].patch.take(), lines.first != Codec.tab else { return }
+        guard var patch = unstored[slot].patch.take(), mayPatch, lines.first != Codec.tab else {
+            return
+        }
         patch.replace(range, growth: growth, in: text)
         if patch.isSmall(forChunkOf: text.count) { unstored[slot].patch = patch }
     }

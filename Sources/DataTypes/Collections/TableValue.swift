@@ -277,7 +277,8 @@ struct TableValue: Sendable {
     private mutating func removeByName(_ name: [UInt8]) throws(CommandFailure) {
         let index = chunk(of: name)
         guard let line = try byName.line(of: name, in: index, context.chunks)?.range else { return }
-        try byName.replace(line, of: index, with: [], context.chunks)
+        try byName.replace(
+            line, of: index, with: [], mayPatch: context.keepsRemovedLines, context.chunks)
         isModified = true
     }
 
@@ -357,7 +358,8 @@ struct TableValue: Sendable {
         guard let line = Self.line(of: member, in: try byScore.text(index, context.chunks)) else {
             return
         }
-        try byScore.replace(line, of: index, with: [], context.chunks)
+        try byScore.replace(
+            line, of: index, with: [], mayPatch: context.keepsRemovedLines, context.chunks)
         isModified = true
     }
 

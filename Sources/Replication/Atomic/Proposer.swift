@@ -549,6 +549,7 @@ package struct Proposer {
     ) -> Bool {
         let batch = round.batch
         var commandContext = context.commandContext(version: version).on(key)
+        commandContext.isShortOfSpace = value?.chunks != nil && replica.store.isShortOfSpace
         let before = value
         var replySize = 0
         // A round writes even if its changes cancel out, because only a write tells the replicas

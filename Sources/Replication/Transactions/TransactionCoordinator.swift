@@ -328,7 +328,7 @@ package struct TransactionCoordinator {
         guard !run.isLong, run.attempt.chunkBytes <= RunningTransaction.maxBriefBytes,
             run.history.discoveryTime <= context.briefRunTime
         else { return beginLongRun(run, context, replica) }
-        let execution = TransactionTask(run, isBrief: true, context)
+        let execution = TransactionTask(run, isBrief: true, context, replica)
             .execute(context.scriptEngine, clock: context.configuration.cpuClock) {
                 replica.localValue(of: $0, context)
             }
@@ -640,7 +640,7 @@ extension TransactionCoordinator {
         }
         run.stage = .executing
         if !longRuns.contains(run.id) { longRuns.append(run.id) }
-        advanceLongRuns(context)
+        advanceLongRuns(context, replica)
         guard longRuns.first != run.id else { return reportProgress(of: run, context) }
         releaseIntents(of: run, context, replica)
         run.endAttempt()
@@ -648,7 +648,7 @@ extension TransactionCoordinator {
     }
 
     /// Lets the first transaction that still needs the worker read its keys, or starts its run.
-    private mutating func advanceLongRuns(_ context: NodeContext) {
+    private mutating func advanceLongRuns(_ context: NodeContext, _ replica: LocalReplica) {
         longRuns.removeAll { transactions[$0]?.mayRunAgain != true }
         guard executing == nil, let run = longRuns.first.map(existing) else { return }
         switch run.stage {
@@ -661,7 +661,7 @@ extension TransactionCoordinator {
         case .executing:
             executing = run.id
             context.metrics.longTransactionRuns += 1
-            context.perform(.execute(TransactionTask(run, isBrief: false, context)))
+            context.perform(.execute(TransactionTask(run, isBrief: false, context, replica)))
         // The transaction keeps its place until its next run.
         default: break
         }
@@ -675,7 +675,7 @@ extension TransactionCoordinator {
         // The run may have begun before this node restarted under another ID.
         guard executing == id else { return }
         executing = nil
-        defer { advanceLongRuns(context) }
+        defer { advanceLongRuns(context, replica) }
         guard let run = transactions[id] else { return }
         guard case .executing = run.stage else { run.unexpected("result of a run", rule: "C12") }
         invariant(
@@ -690,7 +690,7 @@ extension TransactionCoordinator {
 
     /// Reports the progress of long runs. Called every 100 ms.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
-        advanceLongRuns(context)
+        advanceLongRuns(context, replica)
         if executing != nil, nextProgressReport <= context.now.instant,
             let commit = longRuns.first.map(existing)?.attempt.intents?.commit
         {

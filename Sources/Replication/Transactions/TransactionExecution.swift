@@ -21,7 +21,8 @@ package struct TransactionTask: Sendable {
     private var followerTimes: [Int64] = []
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
-    init(_ run: RunningTransaction, isBrief: Bool, _ context: NodeContext) {
+    init(_ run: RunningTransaction, isBrief: Bool, _ context: NodeContext, _ replica: LocalReplica)
+    {
         (id, transaction, attempt) = (run.id, run.transaction, run.attempt)
         (receivers, bytesKept) = (run.history.receivers.byChannel, run.bytesKept)
         (maxGrowth, maxReads) = (run.maxGrowth(context), context.limits.maxTransactionReads)
@@ -33,6 +34,7 @@ package struct TransactionTask: Sendable {
         commandContext = context.commandContext()
         commandContext.microseconds = context.nextMicroseconds()
         commandContext.maxLoadSize = maxReads
+        commandContext.isShortOfSpace = replica.store.isShortOfSpace
         engine = context.configuration.scriptEngine
         for _ in attempt.group.followers.indices {
             followerTimes.append(context.nextMicroseconds())
@@ -196,8 +198,8 @@ package struct TransactionExecution: Sendable {
             }
         }
         // A collection of which a chunk was evicted is deleted.
-        for key in attempt.evicted where !changes.contains(where: { $0.key == key }) {
-            changes.append((key, nil))
+        if !attempt.evicted.isEmpty {
+            changes += Set(attempt.evicted).subtracting(changes.map(\.key)).map { ($0, nil) }
         }
         changes.sort { $0.key < $1.key }
     }

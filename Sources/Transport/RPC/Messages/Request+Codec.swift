@@ -219,8 +219,10 @@ extension Request {
         -> ArgumentVector
     {
         let count = try reader.readArrayCount()
-        var buffer = CommandBuffer(count: count, size: 64)
-        for _ in 0..<count { buffer.append(try reader.readSlice()) }
+        var arguments: [UnsafeRawBufferPointer] = []
+        for _ in 0..<count { arguments.append(try reader.readSlice()) }
+        var buffer = CommandBuffer(count: count, size: arguments.reduce(0) { $0 + $1.count })
+        for argument in arguments { buffer.append(argument) }
         return buffer.last
     }
 
