@@ -85,7 +85,8 @@ struct LargeCollectionTests {
 
     @Test("only a small round is taken for abandoned after a second", arguments: [1, 300])
     func slowRound(count: Int) {
-        let cluster = ThreeNodeCluster()
+        // Without the fast path, a small round prepares too.
+        let cluster = ThreeNodeCluster { $0.limits.allowsFastPath = false }
         let (proposer, replica) = (cluster.nodes[0], cluster.nodes[1])
         let arguments = ["sadd"] + Self.elements(0..<count, size: 1000)
         let add = QueuedCommand(

@@ -14,6 +14,7 @@ struct MutationRoundTests {
     /// Sends the requests to the first node, each in its own session, and returns the responses.
     private func responses(to requests: [Request]) -> [Response] {
         let test = cluster.nodes[0]
+        test.node.isBatching = true
         for (index, request) in requests.enumerated() {
             let id = RequestID(session: UInt64(100 + index), number: 1)
             test.node.handle(.request(request, id, deadline: nil), at: test.now)

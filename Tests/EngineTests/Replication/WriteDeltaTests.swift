@@ -101,6 +101,7 @@ struct WriteDeltaTests {
         _ = cluster.exchange()
         cluster.isolated = []
         #expect(cluster.value(of: "k", at: 0) != cluster.value(of: "k", at: 1))
+        cluster.recordConflict(on: "k")
         let first = cluster.call([["SADD", "k", "one"]])
         #expect(first.reply == ":1\r\n")
         #expect(first.frames[.deltaBaseMissing] == 1 && first.frames[.write] == 1)
@@ -125,7 +126,7 @@ struct WriteDeltaTests {
         let delta = ValueDelta(
             record.value.span.bytes, against: base.value.span.bytes, version: base.version,
             overhead: base.key.bytes.count)
-        return (record.encoded() + [0, 0, 0, 0, 0]).withUnsafeBytes {
+        return (record.encoded() + [0, 0, 0, 0, 0, 0]).withUnsafeBytes {
             delta?.item(replacing: $0, baseKey: base.key)
         }
     }

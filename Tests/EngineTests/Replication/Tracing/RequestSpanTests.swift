@@ -42,13 +42,13 @@ struct RequestSpanTests {
         #expect(test.openCount == 0)
     }
 
-    @Test("a forwarded command has the Paxos phases below the span of its proposer")
+    @Test("a forwarded command has its round below the span of its proposer")
     func forwardedCommand() {
         let test = TracedCluster()
+        test.cluster.recordConflict(on: "n")
         #expect(test.cluster.call([["INCR", "n"]]).reply == ":1\r\n")
         let paths = test.takeSpans().paths
         let proposer = "INCR@0 > proposer/execute@0 > proposer/execute@1"
-        #expect(paths.contains("\(proposer) > replica/prepare@1 > replica/prepare@2"), "\(paths)")
         #expect(paths.contains("\(proposer) > replica/accept@1 > replica/accept@0"))
         #expect(test.openCount == 0)
     }
@@ -58,7 +58,8 @@ struct RequestSpanTests {
         let test = TracedCluster()
         _ = test.cluster.call([["SET", "k", "1"], ["DEL", "k"], ["MSET", "a", "1", "b", "2"]])
         let paths = test.takeSpans().paths
-        #expect(paths.contains("DEL@0 > proposer/execute@0 > proposer/execute@1"), "\(paths)")
+        #expect(paths.contains("DEL@0 > replica/accept@0 > replica/accept@1"), "\(paths)")
+        #expect(paths.contains { $0.hasPrefix("MSET@0 > replica/prepare@0 > replica/prepare@") })
         #expect(paths.contains("MSET@0 > replica/accept@0 > replica/accept@2"))
         #expect(paths.count { $0.hasPrefix("SET@0") } == 5 && test.openCount == 0)
     }
@@ -70,7 +71,7 @@ struct RequestSpanTests {
         test.cluster.run(for: .milliseconds(200))
         _ = test.cluster.call([])
         let paths = test.takeSpans().paths
-        #expect(paths.contains("BLPOP@0 > proposer/execute@0"), "\(paths)")
+        #expect(paths.contains("BLPOP@0 > replica/accept@0"), "\(paths)")
     }
 
     @Test("commands in a pipeline are sampled at the ratio, and each trace has only its own spans")
@@ -152,6 +153,7 @@ struct RequestSpanTests {
     @Test("a peer without tracing records nothing, and its replies still end the client spans")
     func peerWithoutTracing() {
         let test = TracedCluster(traced: [0, 2])
+        test.cluster.recordConflict(on: "n")
         _ = test.cluster.call([["SET", "k", "v"], ["INCR", "n"]])
         let spans = test.takeSpans()
         #expect(spans.map(\.node) == [0, 0, 0, 0, 0, 2] && test.openCount == 0)
