@@ -93,8 +93,8 @@ extension AtomicCommand.Context {
     private static let maxChunkedKeyLength = 65_400
 
     /// Returns the context for a command on `key`.
-    package func on(_ key: GrepvineKey) -> Self {
-        var context = self
+    package consuming func on(_ key: GrepvineKey) -> Self {
+        var context = consume self
         context.key = key.bytes
         context.allowsChunks = Self.allowsChunks(key)
         context.isSystemRecord = InternalKey.isSystemRecord(key.bytes)

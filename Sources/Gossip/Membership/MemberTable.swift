@@ -138,6 +138,13 @@ struct MemberTable: Sendable {
         index(of: id).map { peers[$0].liveness }
     }
 
+    /// Kept out of line, so that `Membership.isRecovering` is small enough to be inlined into other
+    /// modules. They would otherwise copy the whole membership for each call.
+    @inline(never)
+    func isRecovering(_ id: NodeID) -> Bool {
+        index(of: id).map { peers[$0].versionedMetadata.metadata.recovering > 0 } ?? false
+    }
+
     mutating func insert(_ peer: MemberRecord) {
         let index = insertionIndex(of: peer.id)
         precondition(

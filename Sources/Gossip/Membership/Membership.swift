@@ -263,10 +263,7 @@ package struct Membership: Sendable {
     package func member(_ id: NodeID) -> MemberSnapshot? { table[id].map(view) }
 
     /// Whether the member reports partitions that it is still recovering.
-    package func isRecovering(_ id: NodeID) -> Bool {
-        guard let index = table.index(of: id) else { return false }
-        return table.peers[index].versionedMetadata.metadata.recovering > 0
-    }
+    package func isRecovering(_ id: NodeID) -> Bool { table.isRecovering(id) }
 
     package var identity: MemberIdentity {
         MemberIdentity(id: id, bootEpoch: localMember.state.bootEpoch)

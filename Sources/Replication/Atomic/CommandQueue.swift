@@ -43,6 +43,9 @@ package final class CommandQueue {
         /// The mutations before this position in the batch were overwritten by a later command.
         var overwritten = 0
         var replies: [CommandReply] = []
+        /// The latest evaluation, until the round continues with it. It is kept here because it is
+        /// costly to copy.
+        var result = Evaluation()
         var loadedChunks: [[UInt8]: [UInt8]] = [:]
         /// Whether a chunk was evicted, which means that the whole collection was.
         var isEvicted = false
@@ -84,11 +87,12 @@ package final class CommandQueue {
         }
     }
 
-    /// The proposer's own record of the key, and the round's result if a quorum has that record.
+    /// The proposer's own record of the key.
     struct LocalCopy {
         let outcome: ReadCoordinator.Outcome
-        /// Nil if the commands are applied only after phase 1.
-        var result: Evaluation?
+        /// Whether the round's `result` is that for this record. If not, the commands are applied
+        /// only after phase 1.
+        var isEvaluated = false
         /// The memory that the round holds for the copy and its result, in bytes.
         var size = 0
 
@@ -104,8 +108,8 @@ package final class CommandQueue {
 
     /// The result of applying a round's commands to one version of the key.
     struct Evaluation {
-        let version: GrepvineVersion
-        let before: StoredValue?
+        var version = GrepvineVersion.zero
+        var before: StoredValue?
         var after: StoredValue?
         /// The chunks to load before the commands run again. Until then, nothing else is valid.
         var missingChunks: [[UInt8]] = []
@@ -182,6 +186,8 @@ package final class CommandQueue {
     func endRound() {
         let round = round
         state = .idle
+        // A round that has reached phase 2 has taken its result.
+        if !round.isAccepting { round.result = Evaluation() }
         round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
         round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
         (round.stage, round.ballot, round.base, round.overwritten) = (.reading(nil), nil, nil, 0)
@@ -195,7 +201,7 @@ package final class CommandQueue {
 extension CommandQueue {
     /// Returns the number of waiting commands that form the next round. If space is short, they all
     /// have the same effect on the size of the value.
-    func nextBatchSize(isShortOfSpace: Bool) -> Int {
+    func nextBatchSize(isShortOfSpace: @autoclosure () -> Bool) -> Int {
         guard waiting.count > 1 else { return waiting.count }
         var batch = waiting.prefix(Self.maxBatchSize)
         // Each reply carries the round's version, which must be that of the value read or written.
@@ -206,7 +212,7 @@ extension CommandQueue {
         }
         let level = waiting[0].command.level
         batch = batch.prefix { !$0.command.isCompute && $0.command.level == level }
-        guard isShortOfSpace || wasOutOfSpace, let growth = batch.first?.command.growth else {
+        guard isShortOfSpace() || wasOutOfSpace, let growth = batch.first?.command.growth else {
             return batch.count
         }
         return growth == .unknown ? 1 : batch.prefix { $0.command.growth == growth }.count
@@ -228,8 +234,8 @@ extension WriteAdmission {
     /// do not decide it.
     init(of batch: [QueuedCommand], from old: StoredValue?, to new: StoredValue?) {
         var needsMeasuring = false
-        for queued in batch {
-            switch queued.command.growth {
+        for index in batch.indices {
+            switch batch[index].command.growth {
             case .never: break
             case .unknown: needsMeasuring = true
             case .possible:

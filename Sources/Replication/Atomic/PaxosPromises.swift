@@ -102,6 +102,7 @@ package struct PaxosPromises: Sendable {
     /// - Parameter isWeak: Whether the write needs no majority. An owner without the promise could
     ///   acknowledge it, and the next round would then overwrite it unseen. It therefore waits only
     ///   for a retry, which all owners know of.
+    @inline(__always)  // A call would copy the whole table.
     package func holdsBackWrites(to hash: KeyHash, isWeak: Bool = false, after time: Instant)
         -> Bool
     {

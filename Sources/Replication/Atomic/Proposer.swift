@@ -107,8 +107,8 @@ package struct Proposer {
             queues.advance(queue)
             return nil
         }
-        for queued in round.batch where queued.command.isNoOp {
-            let limit = queued.command.fenceLimit
+        for index in round.batch.indices where round.batch[index].command.isNoOp {
+            let limit = round.batch[index].command.fenceLimit
             round.fenceLimit = max(round.fenceLimit, limit ?? .zero)
             if limit == nil { round.rewrites = true }
         }
@@ -118,7 +118,7 @@ package struct Proposer {
                 round.batch.allSatisfy { ballot.clock <= $0.maxBallot }, rule: "C6",
                 "a forwarded command gets no ballot above the fence that its node would write")
             if let copy, promiseLocally(ballot, for: copy, of: queue, context, replica) {
-                continueRound(of: queue, reading: copy.outcome, copy.result, context, replica)
+                continueRound(of: queue, reading: copy.outcome, isEvaluated: true, context, replica)
                 return nil
             }
             if passToProposer(queue, context) { return nil }
@@ -145,9 +145,9 @@ package struct Proposer {
     ) -> Bool {
         let round = queue.round
         defer { queue.hasStalePeer = false }
-        guard copy.result?.hasChanged == true, copy.result?.isBelowFence == false, !round.rewrites,
-            copy.result?.after?.bytes.count ?? 0 <= Self.maxLocalCopySize, !queue.hasStalePeer,
-            !queue.needsPromise, round.level == .quorum,
+        guard copy.isEvaluated, round.result.hasChanged, !round.result.isBelowFence,
+            !round.rewrites, round.result.after?.bytes.count ?? 0 <= Self.maxLocalCopySize,
+            !queue.hasStalePeer, !queue.needsPromise, round.level == .quorum,
             context.allowsOnePhase(in: queue.hash.partition, replica),
             !replica.isContended(queue.hash, context)
         else { return false }
@@ -214,9 +214,10 @@ package struct Proposer {
             return abortRound(of: queue, context.failure(for: quorumFailure), context, replica)
         }
         if !round.rewrites, let copy, copy.matches(outcome) {
-            return continueRound(of: queue, reading: copy.outcome, copy.result, context, replica)
+            return continueRound(
+                of: queue, reading: copy.outcome, isEvaluated: copy.isEvaluated, context, replica)
         }
-        continueRound(of: queue, reading: outcome, nil, context, replica)
+        continueRound(of: queue, reading: outcome, context, replica)
     }
 
     /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
@@ -226,20 +227,22 @@ package struct Proposer {
         guard let copy = takeLocalCopy(of: queue.round) else {
             invariantFailure(rule: "C1", "the round has the copy that a quorum has confirmed")
         }
-        continueRound(of: queue, reading: copy.outcome, copy.result, context, replica)
+        continueRound(
+            of: queue, reading: copy.outcome, isEvaluated: copy.isEvaluated, context, replica)
     }
 
     /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
     /// read use a plain quorum read instead of a prepare; if they write after all, the round
     /// restarts with a prepare.
     ///
-    /// - Parameter earlier: The result of the commands, if they were already applied to `outcome`.
+    /// - Parameter isEvaluated: Whether the commands were already applied to `outcome`.
     private mutating func continueRound(
         of queue: CommandQueue, reading outcome: ReadCoordinator.Outcome,
-        _ earlier: CommandQueue.Evaluation?, _ context: NodeContext, _ replica: LocalReplica
+        isEvaluated: Bool = false, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let round = queue.round
-        let result = earlier ?? evaluate(queue, outcome, context, replica)
+        if !isEvaluated { evaluate(queue, outcome, context, replica) }
+        let result = exchange(&round.result, with: CommandQueue.Evaluation())
         guard result.missingChunks.isEmpty else {
             return loadChunks(result.missingChunks, for: queue, outcome, context, replica)
         }
@@ -459,9 +462,14 @@ package struct Proposer {
         _ round: CommandQueue.Round, of queue: CommandQueue, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> CommandQueue.LocalCopy? {
-        let mayWrite = round.batch.contains(where: \.command.mayWrite)
+        var (mayWrite, isBlind, size) = (false, true, 0)
+        for index in round.batch.indices {
+            let command = round.batch[index].command
+            mayWrite = mayWrite || command.mayWrite
+            isBlind = isBlind && command.mutation?.isBlind == true
+            size += command.size
+        }
         // The orphan collector deletes the chunks of a collection that is replaced unread.
-        let isBlind = round.batch.allSatisfy { $0.command.mutation?.isBlind == true }
         guard isBlind || mayKeepLocalCopy(for: queue, context, replica),
             let stored = replica.localCopy(of: queue.key, queue.hash, withValue: !isBlind, context)
         else {
@@ -470,19 +478,19 @@ package struct Proposer {
         }
         var copy = CommandQueue.LocalCopy(outcome: stored)
         if case .value(let record) = stored { copy.size = record.value.count }
-        guard mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize
-        else {
+        guard mayWrite, size <= Self.maxLocalCopySize else {
             assignBallot(to: round, if: mayWrite || queue.needsPromise, context)
             return copy
         }
-        let result = evaluate(queue, stored, context, replica)
-        let needsRewrite = round.rewrites || result.isBelowFence || !result.missingChunks.isEmpty
+        evaluate(queue, stored, context, replica)
+        let needsRewrite =
+            round.rewrites || round.result.isBelowFence || !round.result.missingChunks.isEmpty
         assignBallot(
-            to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, context)
+            to: round, if: round.result.hasChanged || needsRewrite || queue.needsPromise, context)
         // A short command such as SETRANGE can have a large result.
-        copy.size += (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
+        copy.size += (round.result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
         for reply in round.replies { copy.size += reply.footprint }
-        copy.result = result
+        copy.isEvaluated = true
         return copy
     }
 
@@ -515,30 +523,32 @@ package struct Proposer {
         return copy
     }
 
-    /// Applies the round's commands to the outcome of a read, and stores their replies.
+    /// Applies the round's commands to the outcome of a read, and stores their replies and result.
     private func evaluate(
         _ queue: CommandQueue, _ outcome: ReadCoordinator.Outcome,
         _ context: NodeContext, _ replica: LocalReplica
-    ) -> CommandQueue.Evaluation {
+    ) {
         let round = queue.round
         var value: StoredValue?
         if case .value(let record) = outcome { value = StoredValue(record) }
         let chunks = value?.contentType.isChunked == true ? ChunkCache(round.loadedChunks) : nil
         value?.chunks = chunks
-        var result = CommandQueue.Evaluation(
-            version: outcome.storedVersion, before: value,
-            after: round.isEvicted ? nil : value)
+        let version = outcome.storedVersion
+        round.result.before = value
+        if round.isEvicted { value = nil }
         round.replies.removeAll(keepingCapacity: true)
-        result.hasChanged = apply(
-            round, on: queue.key, to: &result.after, result.version, context, replica)
-        result.isBelowFence = result.version < round.fenceLimit
-        guard let chunks else { return result }
-        queue.chunkBytesLoaded = chunks.bytesRead
-        if !chunks.isComplete {
-            result.missingChunks = chunks.namesToLoad(of: value)
-            (result.after, result.hasChanged) = (value, false)
+        var hasChanged = apply(round, on: queue.key, to: &value, version, context, replica)
+        round.result.missingChunks = []
+        if let chunks {
+            queue.chunkBytesLoaded = chunks.bytesRead
+            if !chunks.isComplete {
+                (value, hasChanged) = (round.result.before, false)
+                round.result.missingChunks = chunks.namesToLoad(of: value)
+            }
         }
-        return result
+        (round.result.version, round.result.after) = (version, value)
+        round.result.hasChanged = hasChanged
+        round.result.isBelowFence = version < round.fenceLimit
     }
 
     /// Returns whether the commands have changed the value.
@@ -558,13 +568,13 @@ package struct Proposer {
         var hasChanged = false
         var lastMutation: (index: Int, value: StoredValue?)?
         let end = batch.count > 1 ? context.slice.clock() + TimeSlice.length : Int64.max
-        for queued in batch {
+        for index in batch.indices {
             if mayCancelOut, !hasChanged { hasChanged = value != before }
             // The remaining commands run in a later round, after these replies have been sent.
             replySize += round.replies.last?.footprint ?? 0
             guard replySize < context.limits.maxUnencodedReplyBytes else { break }
             if !round.replies.isEmpty, context.slice.clock() >= end { break }
-            let command = queued.command
+            let command = batch[index].command
             if let read = CollectionPageRequest(command) {
                 // This collection read is concurrent with the other commands of the batch, so it
                 // may see the value from before any of them ran.
@@ -637,7 +647,7 @@ package struct Proposer {
             }
         }
         guard !missing.isEmpty else {
-            return continueRound(of: queue, reading: outcome, nil, context, replica)
+            return continueRound(of: queue, reading: outcome, context, replica)
         }
         round.stage = .loadingChunks(RoundChunkReads(missing, root: outcome))
         let deadline = round.deadline
@@ -675,7 +685,7 @@ package struct Proposer {
         }
         guard reads.names.isEmpty else { return }
         guard reads.isIncomplete, !round.isEvicted else {
-            return continueRound(of: queue, reading: reads.root, nil, context, replica)
+            return continueRound(of: queue, reading: reads.root, context, replica)
         }
         replica.releaseEverywhere(round.ballot, on: collection, context)
         // Another writer may have replaced the chunk after the main record was read, so restart the
@@ -696,7 +706,10 @@ package struct Proposer {
         let (round, key) = (queue.round, queue.key)
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
         let split = context.split(result.after, of: key, under: ballot)
-        let root = Record(key, split?.value ?? result.after, ballot)
+        let root =
+            if let value = split?.value { Record(key, value, ballot) } else {
+                Record(key, result.after, ballot)
+            }
         round.droppedChunks = root.chunksDropped(from: result.before)
         let chunks = (split?.chunks ?? []).map {
             (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))

@@ -12,10 +12,13 @@ extension Record {
     /// Creates the record for a command's result, with the ballot as its version. A nil value gives
     /// a tombstone.
     init(_ key: GrepvineKey, _ value: StoredValue?, _ ballot: GrepvineVersion) {
-        let contents = value?.recordContents
+        guard let value else {
+            self = .tombstone(key, ballot)
+            return
+        }
+        let contents = value.recordContents
         self.init(
-            key: key, version: ballot, kind: value == nil ? .tombstone : .value,
-            expiry: contents?.expiry, contentType: value?.contentType ?? .bytes,
-            value: contents?.bytes ?? [], stamp: value?.stamp ?? 0)
+            key: key, version: ballot, expiry: contents.expiry, contentType: value.contentType,
+            value: contents.bytes, stamp: value.stamp)
     }
 }

@@ -156,9 +156,11 @@ package struct PerKeySequencer {
     /// one batch with the command that is starting.
     package func batchableCommands(
         _ queueID: UInt64, atMost limit: Int = maxBatchCount,
-        _ configuration: borrowing NodeConfiguration
+        _ configuration: @autoclosure () -> NodeConfiguration
     ) -> [AtomicCommand] {
         guard let queue = queues[queueID] else { return [] }
+        // The configuration is costly to copy, and most keys have no queue.
+        let configuration = configuration()
         var (commands, size): ([AtomicCommand], Int) = ([], 0)
         for waiting in queue.waiting[queue.next...].prefix(limit) {
             guard size < Self.maxBatchBytes, let command = waiting.batchable(configuration) else {
