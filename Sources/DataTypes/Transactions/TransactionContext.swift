@@ -238,14 +238,15 @@ package struct TransactionContext: Sendable {
         }
         willChange(position)
         // The growth of an existing collection is slow to measure, so the arguments stand for it.
-        let isEdit = command.collection != nil && entries[position].value != nil
-        let (existed, size) = (entries[position].value != nil, isEdit ? 0 : size(at: position))
+        let existed = hasValue(at: position)
+        let isEdit = command.collection != nil && existed
+        let size = isEdit ? 0 : size(at: position)
         let reply = try command.apply(arguments, to: &entries[position].value, context)
         if case .error = reply { return reply }
         entries[position].effects.insert(.updated)
         if command.route == .set, reply == .ok { entries[position].effects.insert(.overwritten) }
         if command.traits.contains(.deletesKey) { entries[position].effects.insert(.deleted) }
-        if existed != (entries[position].value != nil) { noteToggle(of: entries[position].key) }
+        if existed != hasValue(at: position) { noteToggle(of: entries[position].key) }
         meter.growth +=
             isEdit ? arguments.all.size : self.size(at: position) - size
         return reply
@@ -381,14 +382,14 @@ package struct TransactionContext: Sendable {
         throws(CommandFailure)
     {
         let position = try position(of: key[...])
-        let old = entries[position].value
+        let (old, existed) = (entries[position].value, hasValue(at: position))
         try value?.checkSize(context.on(GrepvineKey(key)), replacing: isCopy ? value : old)
         willChange(position)
         entries[position].value = value
         // A stamp is valid only under the key for which the value was computed.
         entries[position].value?.stamp = 0
         entries[position].effects.insert(.updated)
-        if (old == nil) != (value == nil) { noteToggle(of: GrepvineKey(key)) }
+        if existed != hasValue(at: position) { noteToggle(of: GrepvineKey(key)) }
         meter.growth += (value?.sizeBound ?? 0) - (old?.sizeBound ?? 0)
     }
 
@@ -421,6 +422,11 @@ package struct TransactionContext: Sendable {
             context.maxValueSize = max(limit, 2 * element.count + 1)
         }
         _ = try execute([Array(command.utf8), key, element])
+    }
+
+    /// A comparison with nil would copy the value.
+    private func hasValue(at position: Int) -> Bool {
+        if case .some = entries[position].value { true } else { false }
     }
 
     private func size(at position: Int) -> Int { entries[position].value?.sizeBound ?? 0 }

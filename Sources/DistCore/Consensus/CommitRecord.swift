@@ -18,9 +18,19 @@ package struct CommitRecord: Hashable, Sendable {
             self.ballot = ballot
         }
 
+        /// The suffix is `t`, the ballot's origin in 16 hexadecimal digits, `-` and the index.
         package var key: GrepvineKey {
-            InternalKey.key(
-                in: partition, suffix: Array("t\(ballot.origin.hexadecimal)-\(index)".utf8))
+            var suffix: [UInt8] = []
+            suffix.reserveCapacity(28)
+            suffix.append(UInt8(ascii: "t"))
+            for shift in stride(from: 60, through: 0, by: -4) {
+                let digit = UInt8((ballot.origin >> shift) & 15)
+                suffix.append(
+                    digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
+            }
+            suffix.append(UInt8(ascii: "-"))
+            suffix += String(index).utf8
+            return InternalKey.key(in: partition, suffix: suffix)
         }
     }
 

@@ -35,8 +35,10 @@ package struct OrderedKeySet: Sendable {
     /// Appends a key. Returns false if the set has it already.
     @discardableResult
     package mutating func insert(_ key: GrepvineKey) -> Bool {
-        guard position(of: key) == nil else { return false }
-        members.append((key, key.bytes.withRawSpan { FastHash.hash($0, seed: 0) }))
+        let hash = key.bytes.withRawSpan { FastHash.hash($0, seed: 0) }
+        let known = positions.isEmpty ? key.bytes.withRawSpan { search($0, hash) } : positions[key]
+        guard known == nil else { return false }
+        members.append((key, hash))
         guard members.count > Self.maxSearched else { return true }
         for index in positions.count..<members.count { positions[members[index].key] = index }
         return true

@@ -55,6 +55,7 @@ struct DeferredCommands {
             _ = remove(1)
             return (number, work)
         }
+        if commands.count > 1 { transaction.pipeline.reserveCapacity(min(commands.count, window)) }
         for case (_, .transaction(let next), _) in commands.prefix(window).dropFirst() {
             transaction.pipeline.append(next)
         }
@@ -77,7 +78,7 @@ struct DeferredCommands {
         }
         window = responses.count < submitted ? max(16, 2 * responses.count) : 2 * window
         (window, submitted) = (min(window, Self.maxWindow), 0)
-        return Array(zip(remove(responses.count), responses))
+        return zip(remove(responses.count), responses).map { (number: $0, response: $1) }
     }
 
     private mutating func remove(_ count: Int) -> [UInt64] {

@@ -85,8 +85,6 @@ final class RunningTransaction {
     private(set) var request = RequestID.none
     /// The transaction itself, followed by those of its pipeline that may fit into a group.
     private(set) var members: [TransactionGroup.Member] = []
-    /// The size of the arguments in bytes.
-    private(set) var size = 0
     /// Whether the transaction replaces its keys without looking at their values, as MSET does.
     private(set) var isBlind = false
     /// When the transaction stops retrying and replies to the client.
@@ -103,7 +101,7 @@ final class RunningTransaction {
     /// Assigns a new or cleared object to a transaction.
     func assign(_ members: [TransactionGroup.Member], _ request: RequestID, until end: Instant) {
         (self.members, self.request, deadline) = (members, request, end)
-        (size, isBlind) = (transaction.size, transaction.isBlind)
+        isBlind = transaction.isBlind
         isLong = keys.count > Self.maxBriefKeys
     }
 
@@ -125,6 +123,7 @@ final class RunningTransaction {
     var transaction: Transaction { members[0].transaction }
     /// The transaction's declared keys.
     var keys: [GrepvineKey] { members[0].keys }
+    var size: Int { members[0].size }
     var weight: Int { members[0].weight }
 
     var changes: Changes? {

@@ -94,18 +94,21 @@ struct SpaceClaim {
         if writes.admission != .removal || writes.recordBytes > Self.maxSmallRemoval {
             logBytes = 2 * writes.recordBytes + writes.chunkBytes
         }
-        let topology = context.topology
+        guard let topology = context.topology else {
+            ownerSets = [([], .majority, 0)]
+            return
+        }
         for (partition, bytes) in writes.growth {
-            let rule = context.quorumRule(of: partition)
-            let count = topology?.ownerIndexes(of: partition).count
+            let rule = topology.quorumRule(of: partition)
+            let indexes = topology.ownerIndexes(of: partition)
             let known = ownerSets.firstIndex { set in
-                set.rule == rule && set.owners.count == count
-                    && set.owners.allSatisfy { topology?.isOwner($0, of: partition) == true }
+                set.rule == rule && set.owners.count == indexes.count
+                    && indexes.allSatisfy { set.owners.contains(topology.members[Int($0)].id) }
             }
             if let known {
                 ownerSets[known].bytes += bytes
             } else {
-                ownerSets.append((topology?.owners(of: partition) ?? [], rule, bytes))
+                ownerSets.append((topology.owners(of: partition), rule, bytes))
             }
         }
         for (owners, _, bytes) in ownerSets {

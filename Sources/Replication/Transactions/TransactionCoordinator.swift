@@ -974,8 +974,9 @@ extension TransactionCoordinator {
         _ replica: LocalReplica
     ) {
         let run = existing(id)
+        let hasOutcome = if case .some = outcome { true } else { false }
         guard case .writing(let target, let changes, var progress) = run.stage,
-            (target == .zone) == (outcome == nil)
+            (target != .zone) == hasOutcome
         else { run.unexpected("write") }
         progress.finishOne(with: outcome?.failure(context))
         if target == .commitRecord, case .written? = outcome { changes.hasCommitRecord = true }

@@ -167,41 +167,41 @@ package struct TransactionExecution: Sendable {
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
         _ values: TransactionInputs, of attempt: TransactionAttempt
     ) {
-        let result = ended.context
-        (replies, meter, messages) = (ended.replies, result.meter, result.messages)
-        (rewrittenCommand, chunkBytes) = (result.rewrittenCommand, ended.chunkBytes)
+        (replies, meter, messages) = (ended.replies, ended.context.meter, ended.context.messages)
+        (rewrittenCommand, chunkBytes) = (ended.context.rewrittenCommand, ended.chunkBytes)
         neededKeys = assumedKeys
         for key in assumedKeys { assumedPartitions.insert(Partition(of: key)) }
-        switch result.missingInput {
+        switch ended.context.missingInput {
         // Read-ahead can name chunks that an earlier run has requested.
         case .keys(let keys):
             neededKeys += Set(keys).subtracting(assumedKeys).filter { values[$0] == nil }.sorted()
         case .listing(let selection): neededListing = selection
         case nil: break
         }
-        let isUsable = !result.isIncomplete && meter.exceeded == nil
+        let isUsable = !ended.context.isIncomplete && meter.exceeded == nil
         guard isUsable, assumedKeys.isEmpty else {
             if isUsable { provisional = ended }
             isComplete = false
             return
         }
-        for entry in result.entries {
+        let entries = ended.context.entries
+        var written = entries.indices.filter {
+            let effects = entries[$0].effects
+            if effects.contains(.overwritten) { return true }
+            if effects.contains(.updated), entries[$0].value != entries[$0].original { return true }
             // The delete of a missing key replaces its placeholder (rule C7).
-            let replacesPlaceholder =
-                entry.value == nil && entry.effects.contains(.deleted)
-                && attempt[entry.key]?.version?.watched(hasValue: false).mayBePlaceholder == true
-            if replacesPlaceholder || entry.effects.contains(.overwritten)
-                || entry.effects.contains(.updated) && entry.value != entry.original
-            {
-                if changes.isEmpty { changes.reserveCapacity(result.entries.count) }
-                changes.append((entry.key, entry.value))
-            }
+            return effects.contains(.deleted) && entries[$0].value == nil
+                && attempt[entries[$0].key]?.version?.watched(hasValue: false).mayBePlaceholder
+                    == true
         }
+        // Positions are cheaper to move than values.
+        written.sort { entries[$0].key < entries[$1].key }
+        changes = written.map { (entries[$0].key, entries[$0].value) }
         // A collection of which a chunk was evicted is deleted.
         if !attempt.evicted.isEmpty {
             changes += Set(attempt.evicted).subtracting(changes.map(\.key)).map { ($0, nil) }
+            changes.sort { $0.key < $1.key }
         }
-        changes.sort { $0.key < $1.key }
     }
 }
 
@@ -242,15 +242,18 @@ struct TransactionWrites: Sendable {
                 invariantFailure(
                     rule: "C1", "'\(key)' was read under an intent before it is written")
             }
-            let slot = attempt.slots[position]
-            let old = slot.value
+            let (old, skippedSize) = (
+                attempt.slots[position].value, attempt.slots[position].skippedSize
+            )
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
             let record = Record(key, split?.value ?? value, ballot)
             records.append(record)
             writtenSlots[position] = true
             recordBytes += Self.size(of: key, record.value.count)
             // A base that expires by itself could be gone when the delta is needed.
-            if let base = slot.base, base.expiry == nil || base.expiry == record.expiry {
+            if let base = attempt.slots[position].base,
+                base.expiry == nil || base.expiry == record.expiry
+            {
                 deltas[key] = ValueDelta(
                     record.value.span.bytes, against: base.value.span.bytes, version: base.version,
                     overhead: key.bytes.count)
@@ -263,7 +266,7 @@ struct TransactionWrites: Sendable {
             }
             if !dropped.isEmpty { droppedChunks.append((key, dropped)) }
             let size = value.map { Self.size(of: key, $0.dataSize) } ?? 0
-            let oldSize = old.map { Self.size(of: key, slot.skippedSize ?? $0.dataSize) } ?? 0
+            let oldSize = old.map { Self.size(of: key, skippedSize ?? $0.dataSize) } ?? 0
             growth[Partition(of: key), default: 0] += size - oldSize
             dataGrowth += size - oldSize
         }

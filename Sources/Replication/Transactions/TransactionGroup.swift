@@ -4,17 +4,21 @@ import GrepvineDistCore
 /// The transactions that run after a *leader* on the keys that it locks, and commit with it
 /// (docs/design/atomic-commands.md).
 struct TransactionGroup: Sendable {
-    struct Member: Sendable {
+    /// A class, so that a group and its runs do not copy the transaction.
+    final class Member: Sendable {
         /// The ID of the `RunningTransaction` that this one is, or in whose pipeline it is.
         let id: TransactionID
         let transaction: Transaction
         let keys: [GrepvineKey]
+        /// The size of the arguments in bytes.
+        let size: Int
         /// The number of keys plus the size of the arguments in KiB.
         let weight: Int
 
         init(_ transaction: Transaction, of id: TransactionID) {
             (self.id, self.transaction, keys) = (id, transaction, transaction.keys)
-            weight = max(1, keys.count) + transaction.size >> 10
+            size = transaction.size
+            weight = max(1, keys.count) + size >> 10
         }
     }
 
