@@ -43,24 +43,49 @@ static inline int has_name(const uint8_t *line, const uint8_t *name, ptrdiff_t l
         && (length == 0 || memcmp(line, name, length) == 0);
 }
 
-ptrdiff_t grepvine_find_line(
+/// Two vectors at any address, which are one register with AVX2.
+typedef uint8_t wide __attribute__((vector_size(32), aligned(1)));
+typedef uint64_t quarters __attribute__((vector_size(32)));
+
+__attribute__((always_inline)) static inline ptrdiff_t find_line(
     const uint8_t *text, ptrdiff_t start, ptrdiff_t end, const uint8_t *name, ptrdiff_t length) {
     if (start + length < end && has_name(text + start, name, length)) return start;
-    // Three bytes rule out most offsets: the line feed before the name, the name's last byte, and
-    // the separator after it, which is a tab or the next code.
+    // Four bytes rule out most offsets: the line feed before the name, its last two bytes, and the
+    // separator after it, which is a tab or the next code. With one byte of the name, every tenth
+    // line would be a candidate if the names end in digits.
+    ptrdiff_t inner = length > 1 ? length - 1 : 0;
     uint8_t last = length > 0 ? name[length - 1] : '\n';
-    for (; start + length + 17 <= end; start += 16) {
+    uint8_t previous = length > 1 ? name[length - 2] : '\n';
+    for (; start + length + 33 <= end; start += 32) {
         const uint8_t *feed = text + start;
-        vector found = (vector)((load(feed) == '\n') & (load(feed + length) == last)
-            & ((vector)(load(feed + length + 1) - '\t') < 2));
-        halves lanes = (halves)found;
-        if ((lanes[0] | lanes[1]) == 0) continue;
-        for (int lane = 0; lane < 16; lane++)
-            if (found[lane] && has_name(feed + lane + 1, name, length)) return start + lane + 1;
+        quarters lanes = (quarters)((*(const wide *)feed == '\n')
+            & (*(const wide *)(feed + inner) == previous) & (*(const wide *)(feed + length) == last)
+            & ((wide)(*(const wide *)(feed + length + 1) - '\t') < 2));
+        if (__builtin_expect((lanes[0] | lanes[1] | lanes[2] | lanes[3]) == 0, 1)) continue;
+        for (int quarter = 0; quarter < 4; quarter++)
+            for (uint64_t bits = lanes[quarter] & 0x0101010101010101; bits; bits &= bits - 1) {
+                ptrdiff_t line = start + 1 + 8 * quarter + __builtin_ctzll(bits) / 8;
+                if (has_name(text + line, name, length)) return line;
+            }
     }
     for (; start + length + 1 < end; start++)
         if (text[start] == '\n' && has_name(text + start + 1, name, length)) return start + 1;
     return -1;
+}
+
+#if defined(__x86_64__)
+__attribute__((target("avx2"))) static ptrdiff_t find_line_avx2(
+    const uint8_t *text, ptrdiff_t start, ptrdiff_t end, const uint8_t *name, ptrdiff_t length) {
+    return find_line(text, start, end, name, length);
+}
+#endif
+
+ptrdiff_t grepvine_find_line(
+    const uint8_t *text, ptrdiff_t start, ptrdiff_t end, const uint8_t *name, ptrdiff_t length) {
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("avx2")) return find_line_avx2(text, start, end, name, length);
+#endif
+    return find_line(text, start, end, name, length);
 }
 
 /// Returns the number of bytes before the first tab, line feed or `other`.
