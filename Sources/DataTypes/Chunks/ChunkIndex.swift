@@ -67,7 +67,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     }
 
     /// Returns the patch of a stored chunk; nil if it is malformed.
-    func patch(_ index: Int) -> ChunkPatch? { ChunkPatch(record[chunks[index].patch]) }
+    func patch(_ index: Int) -> ChunkPatch? { ChunkPatch(encodedPatch(index)) }
+
+    func encodedPatch(_ index: Int) -> ArraySlice<UInt8> { record[chunks[index].patch] }
 
     /// Returns the encoded lower bound of a chunk.
     func bound(_ index: Int) -> ArraySlice<UInt8> {

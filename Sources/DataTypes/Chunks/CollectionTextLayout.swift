@@ -6,8 +6,9 @@ package struct CollectionTextLayout {
     private enum Part {
         case inline([UInt8])
         /// One chunk. Its first `droppedLines` lines are skipped, because they are entries that
-        /// were trimmed from a stream. The patch is nil if it is malformed.
-        case chunk(name: [UInt8], size: Int, lines: Int, droppedLines: Int, patch: ChunkPatch?)
+        /// were trimmed from a stream. The patch is encoded, because a page needs only a few.
+        case chunk(
+            name: [UInt8], size: Int, lines: Int, droppedLines: Int, patch: ArraySlice<UInt8>)
 
         var size: Int {
             switch self {
@@ -61,7 +62,7 @@ package struct CollectionTextLayout {
         zip(index.names, index.chunks).enumerated().map { offset, chunk in
             .chunk(
                 name: chunk.0, size: chunk.1.bytes, lines: chunk.1.elements,
-                droppedLines: offset == 0 ? droppedLines : 0, patch: index.patch(offset))
+                droppedLines: offset == 0 ? droppedLines : 0, patch: index.encodedPatch(offset))
         }
     }
 
@@ -87,7 +88,8 @@ package struct CollectionTextLayout {
 
     /// Returns the lines of a part that are not in its chunk, but in the chunk's patch.
     package func addedLines(ofPart index: Int) -> [UInt8] {
-        if case .chunk(_, _, _, _, let patch?) = parts[index] { patch.lines } else { [] }
+        guard case .chunk(_, _, _, _, let patch) = parts[index] else { return [] }
+        return ChunkPatch(patch)?.lines ?? []
     }
 
     /// Returns which parts of the collection (chunks or inline bytes) form the page that starts at
@@ -115,7 +117,7 @@ package struct CollectionTextLayout {
             switch part {
             case .inline(let text): bytes += text
             case .chunk(let name, let size, _, let droppedLines, let patch):
-                guard let stored = chunk(name), let text = patch?.applied(to: stored),
+                guard let stored = chunk(name), let text = ChunkPatch(patch)?.applied(to: stored),
                     !text.isEmpty, text.count == size
                 else { return nil }
                 bytes += text[CollectionTextCodec.end(ofFirst: droppedLines, in: text)...]
