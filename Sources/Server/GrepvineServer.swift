@@ -378,7 +378,7 @@ public final class GrepvineServer: @unchecked Sendable {
         transactionThread.stop()
         compressionThread.stop()
         for session in sessions.values { session.connection.close() }
-        (sessions, inProcessSessions) = ([:], [:])
+        (sessions, inProcessSessions, links) = ([:], [:], [:])
         listeners.close()
         datagrams.close()
         withDisk { $0.close(isKilled: isKilled, node, now: now.instant) }
@@ -708,9 +708,7 @@ extension GrepvineServer {
         case .peers(let peers): updatePeers(peers)
         case .dial(let peer): dial(peer)
         case .reconnect(let peer):
-            if let session = links[peer]?.session.flatMap({ sessions[$0] }) {
-                closeSession(session)
-            }
+            if let session = links[peer]?.session { closeSession(session) }
         case .search(let task):
             if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
         case .searchNext(let id, let allowance): _ = searchThread.next(id, allowance: allowance)
@@ -860,9 +858,7 @@ extension GrepvineServer {
             let outbox = node.context.peers.all[index].outbox
             guard !outbox.isEmpty else { continue }
             let peer = node.context.peers.all[index].id
-            guard let session = links[peer]?.session.flatMap({ sessions[$0] }),
-                session.link?.state == .up
-            else {
+            guard let session = links[peer]?.session, session.link?.state == .up else {
                 if !node.context.peers.all[index].isDialingBack { outbox.removeAll() }
                 continue
             }

@@ -30,7 +30,7 @@ struct PeerAddressTests {
 
     @Test("a link tries the name first, and then the address from which the peer has connected")
     func link() throws {
-        var link = PeerLink(address: Self.name, deadline: .start)
+        let link = PeerLink(address: Self.name, deadline: .start)
         #expect([link.nextTarget(), link.nextTarget()] == [nil, nil])
         link.recordSource(try #require(Self.socket("10.0.0.2", 40_000)))
         #expect((0..<4).map { _ in link.nextTarget() } == [nil, Self.new, nil, Self.new])
@@ -39,7 +39,8 @@ struct PeerAddressTests {
     @Test("a numeric address is neither looked up nor replaced")
     func numeric() throws {
         let address = GrepvineAddress(host: "10.0.0.1", port: 7946)
-        var (cache, link) = (HostCache(), PeerLink(address: address, deadline: .start))
+        var cache = HostCache()
+        let link = PeerLink(address: address, deadline: .start)
         #expect(cache.route([1], to: address, now: .start) == (Self.old, false))
         link.recordSource(try #require(Self.new))
         #expect([link.nextTarget(), link.nextTarget()] == [Self.old, Self.old])

@@ -9,10 +9,10 @@ import GrepvineTransport
 
 /// State of the outbound connection to one peer. The server reconnects for as long as the node
 /// lists the peer.
-struct PeerLink {
-    var address: GrepvineAddress
-    /// ID of the connection's session; nil while disconnected.
-    var session: UInt64?
+final class PeerLink {
+    let address: GrepvineAddress
+    /// The connection; nil while disconnected.
+    var session: ServerSession?
     var isResolving = false
     /// Set when the last connection timed out with unacknowledged data. The network may be dropping
     /// large packets, so the next connection uses a small TCP segment size.
@@ -35,9 +35,13 @@ struct PeerLink {
     /// How long sent data may stay unacknowledged before the connection fails (TCP_USER_TIMEOUT).
     static let tcpUserTimeout = Duration.seconds(4)
 
+    init(address: GrepvineAddress, deadline: Instant) {
+        (self.address, self.deadline) = (address, deadline)
+    }
+
     /// Schedules a reconnect with exponential backoff from 50 ms to 1 s, so that a restarted peer
     /// is found quickly and a dead one costs little.
-    mutating func recordFailure(now: Instant) {
+    func recordFailure(now: Instant) {
         session = nil
         let delay = Backoff(from: .milliseconds(50), to: .seconds(1)).delay(doublings: failures)
         failures += 1
@@ -46,7 +50,7 @@ struct PeerLink {
 
     /// Returns the address for the next attempt, or nil if the host name must be looked up. DNS may
     /// lag behind a peer that has moved, so attempts alternate between the name and `source`.
-    mutating func nextTarget() -> SocketAddress? {
+    func nextTarget() -> SocketAddress? {
         if let numeric = SocketAddress(address) { return numeric }
         let target = hasTriedName ? source : nil
         hasTriedName = target == nil
@@ -54,7 +58,7 @@ struct PeerLink {
     }
 
     /// Records the remote address of a connection that the peer has opened.
-    mutating func recordSource(_ remote: SocketAddress) {
+    func recordSource(_ remote: SocketAddress) {
         var listening = remote.cAddress
         listening.port = address.port
         (source, hasTriedName) = (SocketAddress(listening), false)
@@ -79,8 +83,7 @@ extension GrepvineServer {
     /// The socket address of the established outbound connection to a peer's advertised address.
     private func connectedAddress(of address: GrepvineAddress) -> SocketAddress? {
         for link in links.values where link.address == address {
-            guard let session = link.session.flatMap({ sessions[$0] }), session.link?.state == .up
-            else { continue }
+            guard let session = link.session, session.link?.state == .up else { continue }
             return session.connection.peer
         }
         return nil
@@ -100,14 +103,12 @@ extension GrepvineServer {
     func updatePeers(_ peers: [PeerEndpoint]) {
         let ids = Set(peers.map(\.id))
         for id in links.keys.sorted() where !ids.contains(id) {
-            if let session = links[id]?.session.flatMap({ sessions[$0] }) { closeSession(session) }
+            if let session = links[id]?.session { closeSession(session) }
             links[id] = nil
         }
         for peer in peers {
             if let link = links[peer.id], link.address == peer.address { continue }
-            if let session = links[peer.id]?.session.flatMap({ sessions[$0] }) {
-                closeSession(session)
-            }
+            if let session = links[peer.id]?.session { closeSession(session) }
             links[peer.id] = PeerLink(address: peer.address, deadline: now.instant)
             if let inbound = peerArrivals[peer.id].flatMap({ sessions[$0.session] }) {
                 links[peer.id]?.recordSource(inbound.connection.peer)
@@ -121,7 +122,7 @@ extension GrepvineServer {
     /// attempt started less than 200 ms ago.
     func dial(_ id: NodeID) {
         guard let link = links[id], !link.isResolving else { return }
-        if let session = link.session.flatMap({ sessions[$0] }) {
+        if let session = link.session {
             guard session.connection.isConnecting,
                 link.lastAttempt + .milliseconds(200) <= now.instant
             else { return }
@@ -135,7 +136,7 @@ extension GrepvineServer {
     /// Aborts the connection attempts that have timed out and starts those that are due.
     func connectLinks() {
         for (_, link) in links.sorted(by: { $0.key < $1.key }) where link.deadline <= now.instant {
-            if let session = link.session.flatMap({ sessions[$0] }) { closeSession(session) }
+            if let session = link.session { closeSession(session) }
         }
         for (id, link) in links.sorted(by: { $0.key < $1.key })
         where link.session == nil && !link.isResolving && link.deadline <= now.instant {
@@ -184,7 +185,7 @@ extension GrepvineServer {
                 connection, id: nextSessionID(), link: OutboundPeerSession(peer: id))
             session.interest =
                 connection.isConnecting ? [.write, .edgeTriggered] : [.read, .edgeTriggered]
-            links[id]?.session = session.id
+            links[id]?.session = session
             links[id]?.deadline = now.instant + PeerLink.connectTimeout
             register(session)
             if !connection.isConnecting { finishConnecting(session) }
