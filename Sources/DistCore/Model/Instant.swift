@@ -4,8 +4,9 @@ package struct Instant: Hashable, Comparable, Sendable {
 
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
-    package static let start = Instant(nanoseconds: 0)
-    package static let distantFuture = Instant(nanoseconds: .max)
+    // Computed, because another module reads a stored constant through a call.
+    package static var start: Instant { Instant(nanoseconds: 0) }
+    package static var distantFuture: Instant { Instant(nanoseconds: .max) }
 
     package static func < (left: Instant, right: Instant) -> Bool {
         left.nanoseconds < right.nanoseconds

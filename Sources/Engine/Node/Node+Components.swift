@@ -179,7 +179,8 @@ extension PromiseResolver: NodeComponent {
 
 extension BlockedClients: NodeComponent {
     static func nextWake(in node: Node) -> Instant {
-        node.blocked.nextWake(node.tracker, now: node.context.now.instant)
+        node.blocked.nextWake(
+            hasWakeUps: !node.tracker.wakeUps.isEmpty, now: node.context.now.instant)
     }
 
     static func wake(in node: Node) { node.blocked.wake(&node.tracker, node.context) }

@@ -9,7 +9,8 @@ import GrepvineReplication
 /// The protocol is in this module so that calls are specialised and empty ones disappear.
 protocol NodeComponent: ~Copyable {
     /// When `wake` must next be called. The runtime asks in every iteration of its loop.
-    func nextWake(_ context: NodeContext) -> Instant
+    /// It changes nothing, but a large component is copied for a call that is not `mutating`.
+    mutating func nextWake(_ context: NodeContext) -> Instant
     /// Does the work that is due. Any wake-up of the node calls it, so there may be none.
     mutating func wake(_ context: NodeContext, _ replica: LocalReplica)
     /// Does periodic work, every 100 ms.

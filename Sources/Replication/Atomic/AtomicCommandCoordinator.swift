@@ -37,7 +37,7 @@ package struct AtomicCommandCoordinator {
     package var count: Int { proposer.count + forwarded.count }
     package var hasForwarded: Bool { forwarded.count > 0 }
     var forwardedBytes: Int { forwarded.bytes }
-    package func nextWake(_ context: NodeContext) -> Instant { forwarded.nextCheck }
+    package mutating func nextWake(_ context: NodeContext) -> Instant { forwarded.nextCheck }
 
     // MARK: Forwarding
 

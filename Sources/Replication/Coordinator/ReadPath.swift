@@ -1152,7 +1152,7 @@ extension ReadPath {
     }
 
     /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
-    package func nextWake(_ context: NodeContext) -> Instant {
+    package mutating func nextWake(_ context: NodeContext) -> Instant {
         let hedge = hedging.timers.nextDeadline ?? .distantFuture
         guard let oldest = fastPath.oldest else { return hedge }
         let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds

@@ -69,7 +69,7 @@ package struct JobCoordinator {
     /// Whether the cluster may have an unfinished job.
     var isActive: Bool { isPolling || nextPoll != .distantFuture }
 
-    package func nextWake(_ context: NodeContext) -> Instant {
+    package mutating func nextWake(_ context: NodeContext) -> Instant {
         if context.replies.components.hasReplies(for: .job) { return context.now.instant }
         let next = min(nextPoll, delayed.first?.due ?? .distantFuture)
         return min(next, attempt?.nextStep ?? .distantFuture)

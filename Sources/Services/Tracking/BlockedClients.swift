@@ -74,8 +74,8 @@ package struct BlockedClients {
     /// Number of clients that have found no data and are waiting.
     package var count: Int { clients.values.count { $0.line != nil && !$0.isGone } }
 
-    package func nextWake(_ tracker: borrowing KeyTracker, now: Instant) -> Instant {
-        tracker.wakeUps.isEmpty ? min(nextDue, nextTimeout) : now
+    package mutating func nextWake(hasWakeUps: Bool, now: Instant) -> Instant {
+        hasWakeUps ? now : min(nextDue, nextTimeout)
     }
 
     // MARK: Attempts

@@ -33,7 +33,7 @@ package struct JournalService {
     package init() {}
 
     /// When `wake` must next be called.
-    package func nextWake(_ context: NodeContext) -> Instant {
+    package mutating func nextWake(_ context: NodeContext) -> Instant {
         guard !subscriptions.isEmpty else { return .distantFuture }
         let next = journal?.entries.head == passedHead ? due : min(due, nextPass)
         return max(next, context.now.instant)

@@ -247,7 +247,7 @@ extension AntiEntropy {
         }
     }
 
-    package func nextWake(_ context: NodeContext) -> Instant { nextDeadline }
+    package mutating func nextWake(_ context: NodeContext) -> Instant { nextDeadline }
 
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         reportLaggingOwners(context)

@@ -582,7 +582,9 @@ package struct MovePulls {
 /// Receives the partitions that move to this node, and drops those that have moved away
 /// (docs/design/topology.md).
 extension ReplicaRecovery {
-    package func nextWake(_ context: NodeContext) -> Instant { min(nextRetry, moves.resumeAt) }
+    package mutating func nextWake(_ context: NodeContext) -> Instant {
+        min(nextRetry, moves.resumeAt)
+    }
 
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         if nextRetry <= context.now.instant { retry(context, replica) }
