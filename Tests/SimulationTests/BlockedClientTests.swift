@@ -54,7 +54,7 @@ struct BlockedClientTests {
     }
 
     @Test(
-        "a client that leaves at any moment takes nothing", .long,
+        "a client that leaves at any moment before its reply takes nothing", .long,
         arguments: [
             ("RPUSH q a b c", "BLPOP q 0"), ("RPUSH q a b c", "BRPOP other q 0"),
             ("RPUSH q a b c", "BLMPOP 0 1 q LEFT COUNT 2"),
@@ -70,8 +70,12 @@ struct BlockedClientTests {
             let worker = try cluster.connect(to: 1)
             worker.send([command])
             cluster.advance(.milliseconds(milliseconds))
+            let wasServed = worker.takeReplies() != nil
             worker.close()
             cluster.advance(.seconds(1))
+            // A pop on one key is complete after one round trip.
+            #expect(!wasServed || milliseconds >= 80)
+            if wasServed { producer.call(["DEL q", fill]) }
             #expect(producer.call(list) == expected, "after \(milliseconds) ms")
         }
     }

@@ -116,6 +116,7 @@ struct ExpiryChangeTests {
         let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))
         #expect(!Self.call(example.create, on: writer, in: cluster).hasPrefix("-"))
         // The change reaches the proposer after the write.
+        cluster.recordConflict(on: "k")
         cluster.delayed = (from: 0, to: 1)
         let request = Request.expire("k", .after(.seconds(100)), .quorum)
         coordinator.node.handle(
