@@ -13,16 +13,24 @@ import Testing
 struct JobScenarioTests {
     /// Plans with data directories, at least three founders, a spare machine and enough memory.
     /// The tests look for text in the stored bytes, so values must not be compressed.
+    private static func isSuitable(_ plan: SimulationPlan) -> Bool {
+        plan.isPersistent && plan.nodes >= 3 && plan.machineCount > plan.nodes
+            && plan.memoryLimit == nil && !plan.hasCompression
+    }
+
     private static let seeds = Array(
-        (UInt64(0)...).lazy.filter {
+        (UInt64(0)...).lazy.filter { isSuitable(SimulationPlan(seed: $0)) }.prefix(2))
+    /// A plan whose rounds have one phase, and one whose rounds have two.
+    private static let roundSeeds = [true, false].compactMap { allowsFastPath in
+        (UInt64(0)...).first {
             let plan = SimulationPlan(seed: $0)
-            return plan.isPersistent && plan.nodes >= 3 && plan.machineCount > plan.nodes
-                && plan.memoryLimit == nil && !plan.hasCompression
-        }.prefix(2))
+            return isSuitable(plan) && plan.allowsFastPath == allowsFastPath
+        }
+    }
 
     @Test(
         "it removes all that matched and nothing newer, across a full restart, a crash and a join",
-        arguments: seeds)
+        arguments: roundSeeds)
     func deletion(seed: UInt64) throws {
         let scenario = try JobScenario(seed: seed)
         let simulator = scenario.simulator
@@ -39,7 +47,9 @@ struct JobScenarioTests {
 
         let victim = try scenario.crashWorkerDuringPaxos()
         simulator.run(until: simulator.now + 3 * Simulator.second)
-        #expect(scenario.nodes.contains { $0.node.metrics.abandonedPromises > 0 })
+        if !simulator.plan.allowsFastPath {
+            #expect(scenario.nodes.contains { $0.node.metrics.abandonedPromises > 0 })
+        }
         simulator.start(victim)
         simulator.clusterOperator.steps = [.join(1)]
         simulator.operate()
@@ -133,21 +143,22 @@ private final class JobScenario {
         try wait("the job exists") { job != nil }
     }
 
-    /// Crashes a node while a peer holds a promise for one of the node's own deletions, so that the
-    /// document is rewritten. Returns the index of its machine.
+    /// Crashes a node during the round of one of its own deletions, and returns the index of its
+    /// machine. If a peer holds the round's promise, the document is rewritten.
     func crashWorkerDuringPaxos() throws -> Int {
-        func isPreparing(_ machine: SimulatedMachine) -> Bool {
+        func hasRound(_ machine: SimulatedMachine) -> Bool {
             guard let proposer = machine.process?.node.atomicCommands.proposer, proposer.count > 0
             else { return false }
             return proposer.queues.running.contains { queue in
-                guard queue.round.ballot != nil, case .reading(_?) = queue.round.stage,
-                    case .client = queue.round.batch[0].requester
+                let round = queue.round
+                guard round.ballot != nil, round.base != nil || !round.isAccepting,
+                    case .client = round.batch[0].requester
                 else { return false }
                 return queue.key.bytes.starts(with: "doc".utf8)
             }
         }
-        try wait("a worker prepares") { simulator.machines.contains(where: isPreparing) }
-        let victim = try #require(simulator.machines.firstIndex(where: isPreparing))
+        try wait("a worker has a round") { simulator.machines.contains(where: hasRound) }
+        let victim = try #require(simulator.machines.firstIndex(where: hasRound))
         simulator.crash(victim)
         return victim
     }
