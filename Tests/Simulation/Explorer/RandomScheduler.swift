@@ -54,7 +54,7 @@ struct RandomScheduler {
         let crashRuns = settings.options.contains(.disks) ? 1 : 100
         let odds: [(Fault, runs: Int, steps: Int)] = [
             (.drop, 4, 15), (.wait, 2, 12), (.timeout, 5, 30),
-            (.duplicate, 4, 6), (.reconnect, 8, 30),
+            (.duplicate, 3, 5), (.reconnect, 8, 30),
             (.crash, crashRuns, 40), (.move, 16, 8),
         ]
         for (fault, runs, steps) in odds where random.oneIn(runs) { faults.append((fault, steps)) }
@@ -82,7 +82,12 @@ struct RandomScheduler {
             let (link, kind, _) = random.pick(frames)
             switch fault {
             case .drop: return .drop(link, kind)
-            case .duplicate: return .duplicate(link, kind)
+            case .duplicate:
+                // A late copy of a refused accept is the hard case.
+                let (all, onlyAccepts) = (cluster.repeatable, !random.oneIn(3))
+                let chosen = all.filter { !onlyAccepts || $0.kind == .acceptBatch }
+                guard let (link, kind) = chosen.randomElement(using: &random) else { continue }
+                return .duplicate(link, kind)
             case .wait: return .wait(random.pick([1, 3, 10]))
             case .timeout: return .wait(SmallCluster.retry * random.pick([1, 1, 3]))
             case .reconnect: return .reconnect(link)

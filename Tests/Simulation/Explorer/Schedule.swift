@@ -41,7 +41,7 @@ package struct Schedule: Hashable, Sendable {
         /// Delivers or drops the oldest frame of a kind on a link.
         case deliver(Link, PeerMessageKind)
         case drop(Link, PeerMessageKind)
-        /// Delivers a copy of that frame, and leaves the frame on its link.
+        /// Delivers the latest frame of a kind that a link has delivered a second time.
         case duplicate(Link, PeerMessageKind)
         /// Delivers frames until none is left.
         case settle

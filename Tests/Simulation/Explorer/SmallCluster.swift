@@ -56,6 +56,8 @@ final class SmallCluster {
     private var states: [PersistedNodeState]
     private let disks: [SimulatedDisk?]
     private var frames: [[Frame]]
+    /// The latest scheduled frame of each kind that each connection has delivered, oldest first.
+    private var delivered: [(link: Link, frame: Frame)] = []
     private var datagrams: [(link: Link, bytes: [UInt8])] = []
 
     private static let members = (0..<4).map {
@@ -271,15 +273,20 @@ final class SmallCluster {
     private func connect(_ link: Link) {
         guard let caller = processes[link.source], processes[link.target] != nil else { return }
         // The handshake closes the connection of the caller's previous boot.
-        self[link] = []
+        removeFrames(of: link)
         let hello = caller.node.context.hello()
         step(link.target) { node, _ in _ = node.handleHello(hello, from: hello.name) }
         step(link.source) { $0.handle(.linkUp(Self.members[link.target].id), at: $1) }
     }
 
     private func disconnect(_ link: Link) {
-        self[link] = []
+        removeFrames(of: link)
         step(link.source) { $0.handle(.linkDown(Self.members[link.target].id), at: $1) }
+    }
+
+    private func removeFrames(of link: Link) {
+        self[link] = []
+        delivered.removeAll { $0.link == link }
     }
 
     func reconnect(_ link: Link) {
@@ -319,14 +326,27 @@ final class SmallCluster {
         guard let index = self[link].firstIndex(where: { $0.kind == kind }) else { return false }
         let frame = self[link].remove(at: index)
         cause = frame.cause
-        if delivers { deliver(frame, on: link) }
+        if delivers {
+            delivered.removeAll { $0.link == link && $0.frame.kind == kind }
+            delivered.append((link, frame))
+            deliver(frame, on: link)
+        }
         deliverBackground()
         return true
     }
 
-    /// Delivers a copy of the oldest frame of a kind. Returns false if there is none.
+    /// The frames that can arrive a second time: the latest of each kind on each connection.
+    var repeatable: [(link: Link, kind: PeerMessageKind)] {
+        delivered.filter { $0.frame.sentAt > now - Self.operationTimeout }
+            .map { ($0.link, $0.frame.kind) }
+    }
+
+    /// Delivers one of the `repeatable` frames again. Returns false if there is none.
     func duplicate(_ kind: PeerMessageKind, on link: Link) -> Bool {
-        guard let frame = self[link].first(where: { $0.kind == kind }) else { return false }
+        guard
+            let frame = delivered.first(where: { $0.link == link && $0.frame.kind == kind })?.frame,
+            frame.sentAt > now - Self.operationTimeout
+        else { return false }
         cause = frame.cause
         deliver(frame, on: link)
         deliverBackground()
