@@ -2,6 +2,7 @@ import GrepvineDistCore
 import TestSupport
 import Testing
 
+@testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
@@ -90,18 +91,32 @@ struct FollowerScenarioTests {
         #expect(found != nil)
     }
 
-    @Test("the simulator detects a feed that trusts the clocks after they have moved back")
-    func findsClockedWitnesses() {
+    @Test(
+        "a feed reports a gap after a blackout that moves the clocks back, unless it trusts them",
+        arguments: [nil, NodeConfiguration.PlantedBug.clockedWitnesses])
+    func clockRewind(_ bug: NodeConfiguration.PlantedBug?) {
         var options = SimulationOptions()
-        options.plantedBug = .clockedWitnesses
-        let seeds = (1...1000 as ClosedRange<UInt64>).filter {
-            SimulationPlan(seed: $0).rewindsClocks
+        options.plantedBug = bug
+        let simulator = Simulator(.scripted(nodes: 3, isPersistent: true), options: options)
+        simulator.areFaultsEnabled = false
+        for machine in simulator.machines { simulator.start(machine.index) }
+        simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }
+        Self.addFollowers(to: simulator)
+        simulator.run(until: simulator.now + 500 * Self.millisecond)
+        simulator.followers.suspend()
+        simulator.run(until: simulator.now + 50 * Self.millisecond)
+        for number in 1..<20 { Self.write(number, in: simulator) }
+        simulator.run(until: simulator.now + 200 * Self.millisecond)
+        for machine in simulator.machines {
+            simulator.crash(machine.index)
+            machine.setClock(ahead: .seconds(-30))
         }
-        let found = ([46] + seeds).first { seed in
-            Simulation.run(seed: seed, options: options).violations.contains {
-                $0.hasPrefix("follower") && $0.contains("missed")
-            }
+        for machine in simulator.machines { simulator.start(machine.index) }
+        simulator.wait(until: "the restart", atMost: 25) { _ in
+            simulator.machines.allSatisfy { $0.process?.node.notReadyReason == nil }
         }
-        #expect(found != nil)
+        simulator.followers.check(around: {})
+        let hasMissed = simulator.violations.contains { $0.contains("missed") }
+        #expect(bug == nil ? simulator.violations.isEmpty : hasMissed, "\(simulator.violations)")
     }
 }
