@@ -288,10 +288,18 @@ extension NodeContext {
     }
 
     /// Whether this node and any one other owner are a quorum of the partition, as a one-phase
-    /// round requires (rule C14).
+    /// round requires (rule C14). No owner may be connected but unresponsive, because it would
+    /// leave every refused round undecided.
     func allowsOnePhase(in partition: Partition, _ replica: LocalReplica) -> Bool {
-        limits.allowsFastPath && (2...3).contains(routes.ownerCount(of: partition))
-            && isOwner(of: partition) && replica.partitions.countsForQuorum(partition)
+        let owners = routes.ownerCount(of: partition)
+        guard limits.allowsFastPath, (2...3).contains(owners), isOwner(of: partition),
+            replica.partitions.countsForQuorum(partition)
+        else { return false }
+        return (0..<owners - 1).allSatisfy { position in
+            let peer = routes.owner(position, of: partition).peer
+            return peer < 0 || !peers.all[peer].health.isAvoided(at: now.instant)
+                || !peers.isReachable(at: peer)
+        }
     }
 
     /// The owner that is best placed to evaluate a read: this node, or one in its zone. Nil if

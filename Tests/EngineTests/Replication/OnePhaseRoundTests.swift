@@ -104,6 +104,15 @@ struct OnePhaseRoundTests {
         #expect(values == ["2", "2", "0"])
     }
 
+    @Test("an owner that knows of a silent peer leaves its commands to the proposer")
+    func knownSilentOwner() {
+        _ = cluster.call([["SET", "k", "0"]])
+        cluster.isolated = [2]
+        cluster.nodes[0].node.context.peers.all[1].health.isSilent = true
+        let (reply, frames) = cluster.call([["INCR", "k"]])
+        #expect(reply == ":1\r\n" && frames[.forwardBatch] == 1)
+    }
+
     @Test("a copy of a refused accept is refused, although the replica has its base by then")
     func refusalIsFinal() {
         let (proposer, peer) = (cluster.nodes[0].node, cluster.nodes[2])
