@@ -59,7 +59,7 @@ extension Node {
             next.request.isAtQuorum(context.configuration), let key = next.request.orderedKey
         else { return nil }
         let waiting = context.replies.order.batchableCommands(
-            next.id.keyOrderTicket, atMost: 3, context.configuration)
+            next.id.keyOrderTicket, on: key, atMost: 3, context.configuration)
         let hasWrite = command.mayWrite || waiting.contains(where: \.mayWrite)
         return waiting.count == 3 && hasWrite ? .atomic(key, command) : nil
     }

@@ -46,8 +46,8 @@ package struct PerKeySequencer {
         }
     }
 
-    /// The IDs of the queues that have a request in flight. An ID is a hash of connection and key;
-    /// a collision only makes unrelated requests wait for each other.
+    /// The IDs of the queues that have a request in flight. An ID is a hash of connection and key.
+    /// Clients can make IDs collide, so a queue may hold requests for several keys.
     private var busy = QueueIDSet()
     /// The busy queues in which a request has had to wait, by ID.
     private var queues: [UInt64: RequestQueue] = [:]
@@ -62,7 +62,9 @@ package struct PerKeySequencer {
     }
 
     package static func queueID(of session: UInt64, _ key: RawSpan) -> UInt64 {
-        FastHash.hash(key, seed: session) | 1
+        // The seed is XORed with the key's bytes. With consecutive numbers as seeds, the similar
+        // keys of two connections would collide.
+        FastHash.hash(key, seed: session &* 0x9e37_79b9_7f4a_7c15) | 1
     }
 
     /// Whether the queue has no request in flight.
@@ -153,9 +155,9 @@ package struct PerKeySequencer {
     }
 
     /// Returns the commands of the consecutive requests at the front of the queue that can run in
-    /// one batch with the command that is starting.
+    /// one batch with the command that is starting on `key`.
     package func batchableCommands(
-        _ queueID: UInt64, atMost limit: Int = maxBatchCount,
+        _ queueID: UInt64, on key: GrepvineKey, atMost limit: Int = maxBatchCount,
         _ configuration: @autoclosure () -> NodeConfiguration
     ) -> [AtomicCommand] {
         guard let queue = queues[queueID] else { return [] }
@@ -163,9 +165,9 @@ package struct PerKeySequencer {
         let configuration = configuration()
         var (commands, size): ([AtomicCommand], Int) = ([], 0)
         for waiting in queue.waiting[queue.next...].prefix(limit) {
-            guard size < Self.maxBatchBytes, let command = waiting.batchable(configuration) else {
-                break
-            }
+            guard size < Self.maxBatchBytes, waiting.request.orderedKey == key,
+                let command = waiting.batchable(configuration)
+            else { break }
             commands.append(command)
             size += command.size
         }

@@ -53,7 +53,7 @@ package struct ReplySizeEstimator {
         let isLarge = work >= MemoryBudget.largeSize
         if isLarge, replica.lacksSpace(for: command, on: key, context) { return [] }
         let waiting = context.replies.order.batchableCommands(
-            id.keyOrderTicket, context.configuration)
+            id.keyOrderTicket, on: key, context.configuration)
         // The size of a string that is not stored here is unknown until the batch has replaced it.
         let partition = Partition(of: key)
         var length = context.isOwner(of: partition) ? replica.valueLength(of: key, partition) : nil

@@ -67,7 +67,7 @@ struct PerKeySequencerTests {
         _ = Self.admit(&sequencer, .atomic("k", AtomicCommand("incr")), 302)
         let queueID = PerKeySequencer.queueID(of: 1, "k")
         func takeBatch() -> [UInt64] {
-            let count = sequencer.batchableCommands(queueID, NodeConfiguration()).count
+            let count = sequencer.batchableCommands(queueID, on: "k", NodeConfiguration()).count
             return sequencer.take(count, from: queueID).map(\.number)
         }
         #expect(takeBatch() == Array(2...256))
@@ -76,6 +76,24 @@ struct PerKeySequencerTests {
         #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).count == 1)
         #expect(takeBatch() == [302])
         #expect(sequencer.bytes == 0)
+    }
+
+    @Test("a batch ends before a command for another key that shares the queue")
+    func collidingKeys() {
+        var sequencer = PerKeySequencer()
+        let keys: [GrepvineKey] = ["k", "k", "other", "k"]
+        for (number, key) in keys.enumerated() {
+            _ = sequencer.admit(
+                1, .atomic(key, AtomicCommand("incr")),
+                RequestID(session: 1, number: UInt64(number)), deadline: .distantFuture)
+        }
+        #expect(sequencer.batchableCommands(1, on: "k", NodeConfiguration()).count == 1)
+    }
+
+    @Test("the similar keys of two connections have different queues")
+    func similarKeys() {
+        let first = PerKeySequencer.queueID(of: 2, "counter:0:visits")
+        #expect(first != PerKeySequencer.queueID(of: 3, "counter:1:visits"))
     }
 
     @Test("a deadline starts with its request, unless the request before it has failed")
