@@ -1,15 +1,15 @@
 /// A key's hash in one node's key index: the partition number in the top 10 bits, followed by 54
 /// bits of a seeded hash. Keys of one partition are therefore adjacent in the index.
 ///
-/// Each node has its own seed, which prevents hash flooding of an index page. The hash is never
-/// sent over the network.
+/// Each node has a secret seed, so clients cannot choose keys with equal hashes. Such keys would
+/// flood an index page and share a Paxos promise. The hash is never sent over the network.
 package struct KeyHash: Hashable, Comparable, Sendable {
     package let bits: UInt64
 
     package init(bits: UInt64) { self.bits = bits }
 
     package init(_ key: RawSpan, partition: Partition, seed: UInt64) {
-        bits = UInt64(partition.number) << 54 | FastHash.hash(key, seed: seed) >> 10
+        bits = UInt64(partition.number) << 54 | FastHash.hash(key, secret: seed) >> 10
     }
 
     package var partition: Partition { Partition(number: UInt16(bits >> 54)) }
@@ -30,16 +30,28 @@ package enum FastHash {
         return product.high ^ product.low
     }
 
+    /// Returns a hash for which some inputs collide whatever the seed is.
     package static func hash(_ bytes: RawSpan, seed: UInt64) -> UInt64 {
+        hash(bytes, seed: seed, mask: second)
+    }
+
+    /// Returns a hash whose collisions depend on the secret. It enters both factors of each
+    /// product, in different forms, so that an input can neither zero a factor nor swap the two.
+    package static func hash(_ bytes: RawSpan, secret: UInt64) -> UInt64 {
+        hash(bytes, seed: secret, mask: second ^ fold(secret, third))
+    }
+
+    @inline(__always)
+    private static func hash(_ bytes: RawSpan, seed: UInt64, mask: UInt64) -> UInt64 {
         let count = bytes.byteCount
         var state = seed ^ first
         var offset = 0
         while count - offset > 16 {
-            state = fold(word(bytes, offset) ^ second, word(bytes, offset + 8) ^ state)
+            state = fold(word(bytes, offset) ^ mask, word(bytes, offset + 8) ^ state)
             offset += 16
         }
         let (low, high) = tail(bytes, offset)
-        return fold(second ^ UInt64(count), fold(low ^ second, high ^ state ^ third))
+        return fold(second ^ UInt64(count), fold(low ^ mask, high ^ state ^ third))
     }
 
     /// Loads the last 0 to 16 bytes as two words, using overlapping loads instead of a loop.
