@@ -282,7 +282,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     }
 
     /// Removes the elements in a range of ranks. Only the chunks at its ends are read.
-    mutating func remove(_ ranks: Range<Int>, _ cache: ChunkCache?) throws(CommandFailure) {
+    mutating func remove(_ ranks: Range<Int>, mayPatch: Bool = true, _ cache: ChunkCache?)
+        throws(CommandFailure)
+    {
         var loaded = LoadedChunks(cache)
         prepareToRemove(ranks, &loaded)
         try loaded.requireLoaded()
@@ -292,7 +294,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
                 continue
             }
             let range = lines(ranks, of: index, try text(index, cache))
-            try replace(range, of: index, with: [], cache)
+            try replace(range, of: index, with: [], mayPatch: mayPatch, cache)
         }
     }
 

@@ -335,7 +335,7 @@ struct TableValue: Sendable {
             try read(ranks, maxLoadSize: .max) { Codec.decode($0, into: &removed) }
             try byName.prepare(removed.map { chunk(of: $0.name) }, context.chunks)
         }
-        try byScore.remove(ranks, context.chunks)
+        try byScore.remove(ranks, mayPatch: context.keepsRemovedLines, context.chunks)
         isModified = true
         for element in removed { try removeByName(element.name) }
     }
