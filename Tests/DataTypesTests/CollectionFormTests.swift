@@ -280,6 +280,19 @@ struct CollectionFormTests {
         }
     }
 
+    @Test("most changes of a large hash keep the size of its root", .long)
+    func rootSize() {
+        var keyspace = Keyspace(chunkSize: ChunkedWrite.defaultChunkSize)
+        let fields = (0..<10_000).map { "member:\(100_000 + $0) before" }
+        _ = keyspace.run("hset hash " + fields.joined(separator: " "))
+        var sizes: [Int] = []
+        for number in 0..<400 {
+            #expect(keyspace.run("hset hash member:\(100_000 + number) after") == .integer(0))
+            sizes.append(keyspace.records["hash"]?.bytes.count ?? 0)
+        }
+        #expect(Set(sizes.suffix(200)).count < 20)
+    }
+
     @Test("a field with an empty name is not taken for a dropped chunk")
     func emptyName() {
         var keyspace = Self.forms[1]

@@ -107,7 +107,7 @@ package enum RootRecord {
             .map { Array(old[$0.element]) }
     }
 
-    /// Returns the encoded patches in the root record of a hash, set or sorted set.
+    /// Returns the encoded patches and any padding in the root of a hash, set or sorted set.
     static func patches(in text: [UInt8]) -> [UInt8] {
         let first = CollectionTextCodec.lineRanges(in: text).first {
             text[$0.lowerBound] != CollectionTextCodec.tab

@@ -7,7 +7,8 @@ import GrepvineDistCore
 /// score order, which is its only form while it is small.
 ///
 /// The root record has one line with the number of chunks in `byName`, then one line per chunk.
-/// Each of these lines begins with a tab. The chunks' patches follow in the same order.
+/// Each of these lines begins with a tab. The chunks' patches follow in the same order, and then
+/// any padding.
 struct TableValue: Sendable {
     private typealias Codec = CollectionTextCodec
 
@@ -441,7 +442,9 @@ struct TableValue: Sendable {
         else { throw .corruptChunks }
         names.locatePatches(from: &start)
         scores.locatePatches(from: &start)
-        guard start == text.count else { throw .corruptChunks }
+        guard start <= text.count, Self.paddedSize(ofRoot: start) == text.count else {
+            throw .corruptChunks
+        }
         (byName, byScore) = (names, scores)
     }
 
@@ -455,7 +458,20 @@ struct TableValue: Sendable {
         let patches = (byName.write(to: &text), byScore.write(to: &text))
         text += patches.0
         text += patches.1
+        let padding = Self.paddedSize(ofRoot: text.count) - text.count
+        guard padding > 0 else { return text }
+        text += repeatElement(UInt8(ascii: " "), count: padding - 1)
+        text.append(Codec.lineFeed)
         return text
+    }
+
+    /// Rounds the size of a large root up by at most an eighth. Most changes then keep the size, so
+    /// that the store overwrites the root in place and has no dead one to compact.
+    private static func paddedSize(ofRoot size: Int) -> Int {
+        guard size > 4096 else { return size }
+        let powerOfTwoAbove = 1 << (Int.bitWidth - size.leadingZeroBitCount)
+        let step = powerOfTwoAbove / 16
+        return (size + step - 1) / step * step
     }
 
     /// Names the new chunks and returns the root record; nil if there are none.
