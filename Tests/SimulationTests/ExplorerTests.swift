@@ -53,7 +53,7 @@ struct ExplorerTests {
         "a planted bug is found, and its schedule is shrunk", .long,
         arguments: [
             NodeConfiguration.PlantedBug.countSupersededAsAck, .forgottenPromises,
-            .repeatedCommands,
+            .repeatedCommands, .forgottenRefusals,
         ])
     func plantedBug(_ bug: NodeConfiguration.PlantedBug) throws {
         var explorer = Explorer()
