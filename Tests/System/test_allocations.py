@@ -39,11 +39,12 @@ int posix_memalign(void **block, size_t unit, size_t size) {
 SETEX = [("SETEX", f"page:{n}", 100, "x" * 100) for n in range(10)]
 INCR = [("INCR", f"counter:{n}") for n in range(10)]
 
-# The commands of one call, and the most allocations for it on all nodes together.
+# The commands of one call, and the most allocations for it on all nodes together. The counts are
+# about 6, 61 and 114.
 BOUNDS = {
-    "ten SETEX in a pipeline": (SETEX, 5),
-    "ten INCR in a pipeline": (INCR, 150),
-    "ten SETEX in MULTI": ([("MULTI",), *SETEX, ("EXEC",)], 450),
+    "ten SETEX in a pipeline": (SETEX, 14),
+    "ten INCR in a pipeline": (INCR, 85),
+    "ten SETEX in MULTI": ([("MULTI",), *SETEX, ("EXEC",)], 150),
 }
 CALLS = 100
 
