@@ -19,7 +19,9 @@ extension Simulator {
         let partition = Partition(of: key)
         var owners = topologies.owners(of: partition, since: call.epoch)
         for owner in topology.owners(of: partition) where owners[owner] == nil {
-            owners[owner] = false
+            // Planned stops of a cache move partitions too, in runs that have no history.
+            let own = machine(of: owner)?.process?.node.topology ?? topology
+            owners[owner] = own.epoch > topology.epoch && !own.isOwner(owner, of: partition)
         }
         let possible = owners.count { owner, hasGivenUp in
             guard let machine = machine(of: owner) else { return false }
