@@ -61,7 +61,8 @@ extension LocalReplica {
         guard Invariants.checksAll, write.record.count <= 4096 else { return }
         write.record.withUnsafeBytes { bytes in
             let sent = RecordView(start: bytes.baseAddress!)
-            guard let stored = store.find(sent.key, store.hash(of: sent)),
+            // Read repair can send the tombstone of a value that has not been swept here yet.
+            guard !sent.isTombstone, let stored = store.find(sent.key, store.hash(of: sent)),
                 stored.version == sent.version, !stored.isTombstone, !stored.isStub,
                 !stored.isCompressed
             else { return }
