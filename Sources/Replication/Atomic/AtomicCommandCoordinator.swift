@@ -499,7 +499,7 @@ extension AtomicCommandCoordinator {
 
 extension SystemRecordRequest {
     /// Converts the response to the atomic command into the response to the request.
-    func response(from response: Response) -> Response {
+    func response(from response: Response, _ context: NodeContext) -> Response {
         guard case .atomic(let reply, let version) = response else { return response }
         switch (self, reply) {
         case (.read, .null): return .entry(nil)
@@ -515,7 +515,13 @@ extension SystemRecordRequest {
         case (.write, .null):
             let cause = "the record \(name) was changed concurrently"
             return .failure(GrepvineError(.conflict, cause: cause, outcome: .notApplied))
-        case (.write, .ok): return .written(GrepvineWriteReceipt(version: version))
+        case (.write, .ok):
+            let owners = context.topology?.establishedOwners(of: Partition(of: key)).count ?? 1
+            return .written(
+                GrepvineWriteReceipt(
+                    version: version, acks: GrepvineConsistency.quorum.required(of: owners),
+                    owners: owners)
+            )
         case (.write, .error(let text, _)):
             return .failure(GrepvineError(.tooLarge, cause: text, outcome: .notApplied))
         default: break

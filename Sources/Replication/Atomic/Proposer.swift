@@ -385,11 +385,7 @@ package struct Proposer {
             let requester = round.batch[index].requester
             if case .atomic(_, let version) = response {
                 let version = round.version(ofCommand: index, below: version)
-                var reply = round.replies[index]
-                if case .integer(let effect) = reply, round.batch[index].command.mutation != nil {
-                    reply = .integer(ClientWrite.roundReply(effect: effect, on: queue.key, context))
-                }
-                sendReply(requester, .atomic(reply, version), context)
+                sendReply(requester, .atomic(round.replies[index], version), context)
             } else {
                 sendReply(requester, response, context)
             }
@@ -822,7 +818,7 @@ package struct Proposer {
         case .peer(let id): reply(response, to: id.requestID, of: id.node, context)
         case .write(let client): client.finish(with: response, context)
         case .systemRecord(let request, let id):
-            context.reply(request.response(from: response), to: id)
+            context.reply(request.response(from: response, context), to: id)
         case .lease(let id, let needsToken):
             guard case .atomic(var reply, let version) = response else {
                 return context.reply(response, to: id)

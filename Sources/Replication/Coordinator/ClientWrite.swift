@@ -102,22 +102,12 @@ package struct ClientWrite {
         return .failure(failure)
     }
 
-    /// The position of the number of owners in a round's reply, above the bits of the effect.
-    private static var ownersShift: Int64 { 8 }
-
-    /// Returns the reply of a round to a write. It includes the number of owners among which the
-    /// round had its quorum, because the client's node may be in another epoch (rule W1).
-    static func roundReply(effect: Int64, on key: GrepvineKey, _ context: NodeContext) -> Int64 {
-        let owners = context.topology?.establishedCount(of: Partition(of: key)) ?? 1
-        return effect | Int64(owners) << ownersShift
-    }
-
     /// Handles the response of the round in which the write ran.
     func finish(with response: Response, _ context: NodeContext) {
         var response = response
         if case .atomic(.integer(let bits), let version) = response {
             let effect = Mutation.Effect(rawValue: bits)
-            let owners = max(1, Int(UInt8(truncatingIfNeeded: bits >> Self.ownersShift)))
+            let owners = context.topology?.establishedCount(of: Partition(of: key)) ?? 1
             if effect.contains(.written) { context.metrics.writes += 1 }
             if level == .localQuorum { context.waitForZone(of: key, beforeReplyingTo: request) }
             response = .written(

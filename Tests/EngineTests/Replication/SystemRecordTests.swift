@@ -71,7 +71,7 @@ struct SystemRecordTests {
             let winner = try #require(codes(responses).firstIndex(of: nil))
             let entry = try #require(try read(cluster, at: round % 3))
             #expect(entry.value == Array("\(round)-\(winner)".utf8))
-            let receipt = GrepvineWriteReceipt(version: entry.version)
+            let receipt = GrepvineWriteReceipt(version: entry.version, acks: 2, owners: 3)
             #expect(responses[winner] == .written(receipt))
             version = entry.version
         }
