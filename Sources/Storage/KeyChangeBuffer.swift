@@ -128,7 +128,7 @@ package struct KeyChangeBuffer {
                 isDelete ? .delete : .set, source.key, hash, source.version,
                 contentType: isDelete ? .bytes : source.contentType,
                 expiry: isDelete ? nil : source.expiry,
-                isRuledOut: journal.rulesOut(source))
+                isRuledOut: source.witnessedLength == nil && journal.rulesOut(source))
         }
         guard filter > .none || !watched.isEmpty else { return }
         var kind: KeyChange.Kind =

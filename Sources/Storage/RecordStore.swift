@@ -23,6 +23,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     private let decompressor = RecordDecompressor()
     private var expiryScan = ExpiryScan()
     private(set) var evictor: EvictionScanState
+    private var demotion = DemotionScan()
     private var versionHistory = SupersededVersions()
     /// The latest wall-clock time passed to the store, used to detect expired values.
     private var now = GrepvineTime(milliseconds: .min)
@@ -55,7 +56,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Returns the newest record of a key, even if it is a tombstone or has expired. The view is
     /// valid until the next mutation, and may be the input of that mutation unless the store
-    /// has a memory limit. Read its value through `original(of:)`.
+    /// has a memory limit. Read its value through `original(of:)`, unless it is a witness.
     package func find(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
@@ -108,9 +109,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         key.bytes.withUnsafeBytes { hash(of: $0, partition: Partition(of: key)) }
     }
 
-    /// Whether any value's record is larger than 4 KiB.
+    /// Whether any value's record may be larger than 4 KiB.
     package var hasLargeRecords: Bool {
-        counters.totals.largeValues > 0 || hasLargeCompressedValues
+        counters.totals.largeValues > 0 || hasLargeCompressedValues || hasWitnesses
     }
     package var hasLargeCompressedValues: Bool { dictionaries.largeValues > 0 }
 
@@ -141,7 +142,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             evictions: evictor.counts,
             coldBytes: segments.totals.coldBytes - segments.totals.coldDeadBytes,
             bytesPerKey: bytesPerKey,
-            compression: compression)
+            compression: compression, witnesses: counters.totals.witnesses,
+            witnessedBytes: counters.totals.witnessedBytes)
     }
 
     private var bytesPerKey: Int {
@@ -201,6 +203,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         isCopy: Bool = false, admission: WriteAdmission = .ordinary
     ) -> MergeOutcome {
         precondition(!record.isCompressed, "a compressed record cannot be merged")
+        precondition(!record.isWitness || !record.isStub, "a witness on disk cannot be merged")
         var source = RecordWriter.Source(record)
         if !record.isStub { source.stored = record.start }
         return merge(source, hash, expected, isCopy: isCopy, admission)
@@ -299,7 +302,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         let (size, old) = (source.size, stored?.footprint ?? 0)
         let admission = source.admission(requested: admission, replacing: stored)
         // The record arrives uncompressed, and later writes compress it like its predecessor.
-        let original = stored.map { $0.isStub ? old : $0.originalSize } ?? 0
+        let original = stored.map { $0.isStub || $0.isWitness ? old : $0.originalSize } ?? 0
         guard
             admits(size, freeing: original, isTombstone: source.kind == .tombstone)
                 || reserveAdmits(size, freeing: old, admission)
@@ -439,6 +442,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             outcome.records += 1
             recomputed.digest.add(key: record.key.bytes, version: record.version)
             recomputed.add(record.isTombstone, record.expiryMilliseconds, record.clock, record.size)
+            if record.isWitness { recomputed.countWitness(of: record.valueLength, by: 1) }
         }
         outcome.isMiscounted = !recomputed.agrees(with: counters[partition])
         costlyInvariant(
@@ -490,8 +494,8 @@ extension RecordWriter.Source {
     @inline(__always)
     fileprivate func hasSameCounters(_ stored: RecordView) -> Bool {
         kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
-            && !stored.isTombstone && !stored.isExpiring && !stored.isCompressed
-            && !stored.isStub && stored.size == size
+            && !stored.isTombstone && !stored.isExpiring && !stored.lacksPlainValue
+            && !stored.isStub && stored.size == size && witnessedLength == nil
     }
 
     /// Two owners can evict a version at different times. All keep the later tombstone, so that
@@ -507,13 +511,13 @@ extension RecordWriter.Source {
         if kind == .tombstone, stored.isTombstone { return true }
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
-        guard stored.contentType == contentType, stored.valueLength == value.count,
-            stored.stamp == stamp
+        guard stored.contentType == contentType,
+            stored.valueLength == witnessedLength ?? value.count, stored.stamp == stamp
         else {
             return false
         }
         // A spilled value is assumed to be equal, to avoid a disk read.
-        guard !stored.isStub else { return true }
+        guard !stored.isStub, !stored.isWitness, witnessedLength == nil else { return true }
         guard stored.isCompressed else { return stored.hasValue(value) }
         // The store's own decompressor may hold the source.
         return withExtendedLifetime(RecordDecompressor()) {
@@ -527,6 +531,7 @@ extension RecordWriter.Source {
             key: record.key, version: record.version, kind: record.kind, expiry: record.expiry,
             contentType: record.contentType, partition: record.partition, value: record.storedValue,
             stamp: record.stamp)
+        if record.isWitness { witnessedLength = record.valueLength }
     }
 }
 
@@ -859,6 +864,8 @@ extension RecordStore {
         if isEvicting, segments.states[from.segment].isInSmallQueue, slot.frequency > 0 {
             (queue, slot.frequency) = (.main, 1)
         }
+        // Among new records, of which most become witnesses, it would be moved again and again.
+        if queue == .new, demotion.isEnabled, hasWitnesses { queue = .compressed }
         return move(record, slot, to: queue, mayUseReserve: true)
     }
 
@@ -1256,15 +1263,23 @@ extension RecordStore {
     @discardableResult
     private mutating func evict(_ budget: Int, for size: Int) -> Int {
         guard evictor.mode != .paused else { return 0 }
-        var scanned = 0
+        var (scanned, mayDemote) = (0, demotion.isEnabled && isEvicting)
         while scanned < budget, needsRoom(for: size), !evictor.notices.isFull {
             if scanned == 0, expiryScan.idleAt != now,
                 expire(budget: 64, now: now) == 0
             {
                 expiryScan.idleAt = now
             }
-            guard evictionVictim != 0 || chooseVictim() else { break }
             let isUrgent = lastingBytes + size > evictionThresholds.hard
+            if mayDemote, let number = demotion.nextSegment(in: segments) {
+                let before = liveBytes
+                scanned += demoteGroup(in: number)
+                // An urgent write cannot wait for a long scan that frees nothing.
+                if !isUrgent || liveBytes < before { continue }
+            } else {
+                mayDemote = false
+            }
+            guard evictionVictim != 0 || chooseVictim() else { break }
             guard evictor.mode == .spilling else {
                 let groupBytes = evictGroup(isUrgent: isUrgent)
                 evictor.didScan(groupBytes, isUrgent: isUrgent)
@@ -1334,12 +1349,12 @@ extension RecordStore {
         guard policyMayTake(record) else { return false }
         if slot.frequency == 0 || record.isExpired(at: now) {
             evict(record, in: slot, hash)
-        } else if isInMainQueue(slot) {
-            slot.frequency /= 2
-        } else if !isUrgent {
-            // An urgent scan can reach the record again before any read, so it keeps the count.
-            slot.frequency = 1
+            return true
         }
+        // An urgent scan can reach the record again before any read, so it lowers less.
+        if isInMainQueue(slot) { slot.frequency /= 2 } else if !isUrgent { slot.frequency = 1 }
+        if !isUrgent { slot.popularity /= 2 }
+        if isDemotable(record) { demote(record, in: slot, to: .main) }
         return true
     }
 
@@ -1411,7 +1426,8 @@ extension RecordStore {
     /// queue, or may be a lock or a counter, which clients use without reading it.
     private mutating func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash) -> Bool {
         evictor.ghosts.readmit(hash, storedKeys: liveKeys)
-            || source.version.isReadModifyWrite && source.value.count <= Self.maxLockSize
+            || source.version.isReadModifyWrite
+                && source.witnessedLength ?? source.value.count <= Self.maxLockSize
     }
 
     /// Accounts for a new version of a key, which is appended to the small queue. A key of the main
@@ -1485,6 +1501,140 @@ extension RecordStore {
             }
         }
         return examined
+    }
+}
+
+/// Witnesses (rule E3). A store that needs room first *demotes* the values that another owner holds.
+/// A witness replaces its value in the way that compaction moves a record, so versions and digests
+/// do not change.
+extension RecordStore {
+    package var hasWitnesses: Bool { counters.totals.witnesses > 0 }
+
+    package func hasWitnesses(in partition: Partition) -> Bool { counters[partition].witnesses > 0 }
+
+    package var partitionsWithWitnesses: PartitionSet {
+        hasWitnesses ? PartitionSet(Partition.all.filter { hasWitnesses(in: $0) }) : PartitionSet()
+    }
+
+    package func hasWitness(of key: GrepvineKey, _ version: GrepvineVersion) -> Bool {
+        find(key).map { $0.isWitness && $0.version == version } ?? false
+    }
+
+    /// Returns the key's record if it is a witness. Costs no lookup in a partition without any.
+    @inline(__always)
+    package func witness(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
+        guard hasWitnesses, hasWitnesses(in: hash.partition) else { return nil }
+        return find(key, hash).flatMap { $0.isWitness ? $0 : nil }
+    }
+
+    /// Whether the key is read so often that every owner should have its value.
+    package func isPopular(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Bool {
+        index.slot(of: key, hash, segments.bases)?.isPopular ?? false
+    }
+
+    /// Sets the partitions whose values another owner holds.
+    package mutating func allowDemotion(in partitions: PartitionSet) {
+        if demotion.enable(in: partitions) { segments.restartDemotion() }
+    }
+
+    /// Appends the witness of a stored value that an owner other than its holder would demote.
+    /// Returns false for any other record.
+    package func appendWitness(of record: RecordView, to output: inout [UInt8]) -> Bool {
+        guard record.mayBecomeWitness(minLength: configuration.minWitnessLength),
+            !isPopular(record.key, hash(of: record))
+        else { return false }
+        let offset = output.count
+        output.append(contentsOf: repeatElement(0, count: record.witnessSize))
+        output.withUnsafeMutableBytes {
+            record.writeWitness(at: $0.baseAddress.unsafelyUnwrapped + offset)
+        }
+        return true
+    }
+
+    /// Stores a value in place of its witness, if there is one. Returns false if there is no room.
+    package mutating func restore(_ value: RecordView, hash: KeyHash) -> Bool {
+        func witness(in store: borrowing RecordStore) -> RecordView? {
+            store.witness(of: value.key, hash).flatMap {
+                $0.version == value.version && $0.contentType == value.contentType ? $0 : nil
+            }
+        }
+        guard !value.isTombstone, !value.isWitness else { return true }
+        if mayLackRoom(for: value.size) {
+            makeRoom(toWrite: value.size, isTransfer: false) { witness(in: $0)?.footprint }
+        }
+        guard let stored = witness(in: self),
+            let slot = index.slot(of: value.key, hash, segments.bases)
+        else { return true }
+        var source = RecordWriter.Source(value)
+        source.stored = value.start
+        guard let address = allocate(for: source, replacing: stored, .ordinary) else {
+            return false
+        }
+        RecordWriter.write(source, at: segments.bases.pointer(address))
+        if isInMainQueue(slot) { slot.markAsRead() }
+        exchangeForm(of: stored, in: slot, for: address)
+        compactInProportion(to: source.size)
+        return true
+    }
+
+    /// Evicts a witness whose value no owner has, and notifies the other owners.
+    package mutating func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion) -> Bool {
+        guard hasWitness(of: key, version) else { return false }
+        key.bytes.withUnsafeBytes { evictor.notices.queueForOwners($0, version) }
+        evict(key)
+        return true
+    }
+
+    /// Whether most of a segment's values are about to be demoted, and so not worth compressing.
+    private func expectsDemotion(of state: SegmentState) -> Bool {
+        state.queue == .new && state.awaitsDemotion && demotion.isEnabled && hasWitnesses
+            && usedBytes > evictionThresholds.soft - capacity / 16
+    }
+
+    @inline(__always)
+    private func isDemotable(_ record: RecordView) -> Bool {
+        demotion.isEnabled && demotion.partitions.contains(record.partition)
+            && record.mayBecomeWitness(minLength: configuration.minWitnessLength)
+    }
+
+    /// Demotes what it can of the next few records of a segment. Returns the bytes scanned.
+    private mutating func demoteGroup(in number: Int) -> Int {
+        let start = segments.states[number].demotedEnd
+        let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
+        var group = group(in: number, from: start)
+        segments.didDemote(in: number, upTo: group.end)
+        for position in 0..<group.count {
+            let (address, hash) = group[position]
+            let record = segments.bases.record(address)
+            guard isDemotable(record), let slot = index.slot(at: address, hash) else { continue }
+            demote(record, in: slot, to: queue)
+        }
+        return group.end - start
+    }
+
+    /// Replaces a value by its witness, unless it is popular or there is no space.
+    private mutating func demote(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory
+    ) {
+        guard !slot.isPopular, let address = segments.append(record.witnessSize, to: queue) else {
+            return
+        }
+        record.writeWitness(at: segments.bases.pointer(address))
+        exchangeForm(of: record, in: slot, for: address)
+    }
+
+    /// Replaces a value by the witness at `address`, or a witness by the value there.
+    private mutating func exchangeForm(
+        of stored: RecordView, in slot: UnsafeMutablePointer<UInt64>, for address: RecordAddress
+    ) {
+        let new = segments.bases.record(address)
+        invariant(
+            new.version == stored.version && new.isWitness != stored.isWitness, rule: "E3",
+            "\(new.version) replaces the other form of itself, and not \(stored.version)")
+        segments.didWrite(at: address)
+        removeFromCounters(stored, Int(stored.partition.number))
+        counters.add(RecordWriter.Source(new))
+        replace(slot, stored, by: address)
     }
 }
 
@@ -1970,7 +2120,7 @@ extension RecordStore {
 
     /// Whether values can be read without a dictionary and without the disk.
     package var holdsValuesInPlace: Bool {
-        dictionaries.all.isEmpty && !isCompressing && !hasColdValues
+        dictionaries.all.isEmpty && !isCompressing && !hasColdValues && !hasWitnesses
     }
 
     var isCompressing: Bool {
@@ -2100,6 +2250,7 @@ extension RecordStore {
         let boundary = fullCompaction.boundary
         return states.indices.filter {
             !states[$0].isCold && states[$0].serial >= boundary && $0 != busy && isDue(states[$0])
+                && !expectsDemotion(of: states[$0])
         }
         .min { states[$0].queuePosition < states[$1].queuePosition }
     }
@@ -2242,8 +2393,9 @@ extension RecordStore {
 /// Each dictionary has a file, which is written before any record that uses it. Uncompressed
 /// records stay in the log until a checkpoint has synced the dictionary's file.
 extension RecordStore {
-    /// Returns a record of this store with a readable value, or nil if it is corrupt. The result is
-    /// valid until the next mutation, and the next call of this method or of `load`.
+    /// Returns a record of this store with a readable value, or nil if it is corrupt. A witness is
+    /// returned as it is. The result is valid until the next mutation, and the next call of this
+    /// method or of `load`.
     @inline(__always)
     package func original(of record: RecordView) -> RecordView? {
         guard record.isFullRecordValid else { return nil }

@@ -39,6 +39,9 @@ package struct StoreStatistics: Hashable, Sendable {
     /// excluded.
     package var bytesPerKey: Int
     package var compression: CompressionStatistics
+    /// The number of live keys that are witnesses, and the bytes of the values that they stand for.
+    package var witnesses = 0
+    package var witnessedBytes = 0
 
     /// The bytes of live records in memory and on disk, as stored and without compression.
     package var storedBytes: Int { liveBytes + coldBytes }

@@ -64,7 +64,7 @@ struct LazyReadCoordinator {
         switch reply.state {
         case .absent: return reply.stablePoint.rawValue == 0
         case .value: return reply.version.clock.rawValue > 0 && reply.record?.key == askedKey(index)
-        case .expired, .tombstone, .evicted: return false
+        case .expired, .tombstone, .evicted, .witness: return false
         }
     }
 
@@ -95,7 +95,9 @@ struct LazyReadCoordinator {
     private func step(for step: ReadCoordinator.Step) -> Step {
         switch step {
         case .wait: return .wait
-        case .send(let requests): return .send(requests)
+        // Only a node may evict.
+        case .send(let requests):
+            return requests.contains { $0.evictionLimit != nil } ? .fallBack : .send(requests)
         case .readRepair, .reconcile: return .fallBack
         case .finish(let outcome):
             guard case .entry(let entry) = general[0].clientResponse(outcome, of: key) else {

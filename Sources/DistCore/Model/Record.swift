@@ -175,6 +175,8 @@ package enum RecordLayout {
     package static let isCompressed: UInt16 = 1 << 13
     /// Flag: the value is preceded by an 8-byte stamp, which is not 0.
     package static let isStamped: UInt16 = 1 << 14
+    /// Flag, used only by nodes: another owner holds the value, and only its length is here.
+    package static let isWitness: UInt16 = 1 << 15
 
     /// The encoded size of a record in bytes, including padding.
     package static func size(

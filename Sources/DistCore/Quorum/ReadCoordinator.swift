@@ -8,6 +8,8 @@ package struct ReadCoordinator: Sendable {
         package let owner: NodeID
         /// True to request the full record, false for only its version and state.
         package let wantsValue: Bool
+        /// The timestamp up to which the replica must first evict the key (rule E4).
+        package var evictionLimit: HybridTimestamp?
 
         package init(owner: NodeID, wantsValue: Bool) {
             self.owner = owner
@@ -72,6 +74,8 @@ package struct ReadCoordinator: Sendable {
     package private(set) var highestEpoch: UInt64?
     /// The newest reply that needs no further fetch: it includes the record, or has no value.
     private var newestComplete: ReplicaReadReply?
+    /// The highest version of which a replica has reported a witness.
+    private var newestWitness: GrepvineVersion?
     var replicas: [ReplicaState]
     private var phase = Phase.collecting
 
@@ -84,6 +88,8 @@ package struct ReadCoordinator: Sendable {
         var repairState = RepairState.none
         /// The version whose repair the replica has rejected as too old.
         var tooOld: GrepvineVersion?
+        /// The number of requests that have told the replica to evict the key.
+        var evictionRequests: UInt8 = 0
     }
 
     /// The kind of reply that is outstanding from a replica.
@@ -238,9 +244,12 @@ package struct ReadCoordinator: Sendable {
         if reply.isComplete, newestComplete.map({ reply.version > $0.version }) ?? true {
             newestComplete = reply
         }
+        if reply.state == .witness { newestWitness = max(reply.version, newestWitness ?? .zero) }
         if let known = replicas[index].reply {
             // Ignore a duplicate version-only reply while the value is outstanding.
-            if replicas[index].awaits == .value, !reply.isComplete, reply.version == known.version {
+            if replicas[index].awaits == .value, !reply.answersValueRequest,
+                reply.version == known.version
+            {
                 return
             }
             // Ignore a late, older reply: only a requested reply may lower the known version.
@@ -360,6 +369,7 @@ package struct ReadCoordinator: Sendable {
         guard let best = newestComplete, best.version >= highestVersion else {
             return fetch(highestVersion)
         }
+        if best.state == .evicted, let step = recordEviction() { return step }
         let stale = voters.indices.filter { index in
             replicas[index].countsTowardsQuorum && replicas[index].holds(olderThan: best.version)
         }
@@ -374,9 +384,56 @@ package struct ReadCoordinator: Sendable {
 
     /// Requests the value from the most preferred replica that holds `version`.
     private mutating func fetch(_ version: GrepvineVersion) -> Step {
-        let holders = replicas.indices.filter { replicas[$0].reply?.version == version }
-        if holders.contains(where: { replicas[$0].awaits == .value }) { return .wait }
-        return .send([makeRequest(holders[0], wantsValue: true)])
+        let sources = replicas.indices.filter {
+            replicas[$0].reply?.version == version && replicas[$0].reply?.state != .witness
+        }
+        if sources.contains(where: { replicas[$0].awaits == .value }) { return .wait }
+        guard let source = sources.first else { return findHolder(of: version) }
+        return .send([makeRequest(source, wantsValue: true)])
+    }
+
+    /// Asks all other owners for a value of which the replies so far have only witnesses. If none
+    /// that can be reached has it, the value is evicted (rule E4).
+    private mutating func findHolder(of version: GrepvineVersion) -> Step {
+        let others = replicas.indices.filter { !replicas[$0].wasQueried }
+        if !others.isEmpty { return .send(others.map { makeRequest($0, wantsValue: true) }) }
+        if replicas.contains(where: { $0.awaits != .nothing }) { return .wait }
+        // An owner that has refused the request may well have the value.
+        if replicas.contains(where: { $0.failure ?? .unreachable != .unreachable }) {
+            return finish(.failed(quorumFailure(failureCode)))
+        }
+        return recordEviction() ?? finish(.evicted(.upperBound(version.clock)))
+    }
+
+    /// Whether the read has its quorum, and waits only for a value of which that has witnesses.
+    package var awaitsHolder: Bool {
+        guard let newestWitness, phase == .collecting, validReplies >= needed else { return false }
+        return newestWitness == highestVersion && !replicas.contains { $0.evictionRequests > 0 }
+    }
+
+    private static let maxEvictionRequests: UInt8 = 8
+
+    /// Has the replicas that count evict the newest witness, before the read reports a miss. Its
+    /// holder could otherwise return, and form a quorum with a witness. Returns nil when enough
+    /// have done so, if the read has found no witness, and if it may be stale anyway.
+    private mutating func recordEviction() -> Step? {
+        guard let limit = newestWitness?.clock, level != .one || owners.count == 1 else {
+            return nil
+        }
+        let behind = voters.indices.filter {
+            replicas[$0].countsTowardsQuorum && replicas[$0].holds(olderThan: .upperBound(limit))
+        }
+        guard validReplies - behind.count < needed else { return nil }
+        var requests: [ReplicaRequest] = []
+        for index in behind where replicas[index].awaits == .nothing {
+            guard replicas[index].evictionRequests < Self.maxEvictionRequests else {
+                return finish(.failed(quorumFailure(.unavailable)))
+            }
+            replicas[index].evictionRequests += 1
+            requests.append(makeRequest(index, wantsValue: false))
+            requests[requests.count - 1].evictionLimit = limit
+        }
+        return requests.isEmpty ? .wait : .send(requests)
     }
 
     /// Decides the next step of blocking read repair. The read finishes only when enough in-sync
@@ -436,6 +493,7 @@ package struct ReadCoordinator: Sendable {
         case .expired: .expired(reply.version)
         case .evicted: .evicted(reply.version)
         case .value: reply.record.map(Outcome.value) ?? .absent
+        case .witness: invariantFailure(rule: "E4", "a read returns the witness \(reply.version)")
         }
     }
 

@@ -160,6 +160,12 @@ struct IncomingMessage {
         case .readReport: try require(node.peerBatches.handleReadReport(body, node.replica))
         case .roomRequest:
             node.replica.makeRoom(try decode(RoomRequestMessage.self), for: sender, node.context)
+        case .lostValue: node.replica.evict(try decode(LostValueMessage.self), node.context)
+        case .valueRequest:
+            node.restorer.handle(
+                try decode(ValueRequestMessage.self), envelope, node.context, node.replica)
+        case .valueReply:
+            try require(node.restorer.handleReply(body, envelope, node.context, node.replica))
         case .behind:
             node.antiEntropy.handleBehind(
                 try decode(ReplicaBehindMessage.self), node.context, node.replica)

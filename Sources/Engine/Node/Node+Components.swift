@@ -64,6 +64,7 @@ extension Node {
 
         // The order of the rest does not matter.
         leave(visit(&access))
+        leave(visit(&restorer))
         leave(visit(&indexer))
         leave(visit(&memoryMonitor))
         leave(visit(&readWindow))
@@ -90,6 +91,7 @@ extension TopologyRegister: NodeComponent {}
 extension SplitBrainResolver: NodeComponent {}
 extension ReplicaRecovery: NodeComponent {}
 extension AntiEntropy: NodeComponent {}
+extension ValueRestorer: NodeComponent {}
 extension WritePath: NodeComponent {}
 extension AtomicCommandCoordinator: NodeComponent {}
 extension OrphanChunkCollector: NodeComponent {}

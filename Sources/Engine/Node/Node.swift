@@ -70,6 +70,8 @@ package final class Node {
     var antiEntropy: AntiEntropy
     /// Copies partitions from their other owners after this node has lost data (rule R5).
     var recovery: ReplicaRecovery
+    /// Fetches the values of witnesses that this node should hold (rules E3, E5).
+    var restorer = ValueRestorer()
     /// Agrees with the other owners on which tombstones they all hold, and purges those (rules
     /// T1–T5).
     var tombstoneGC: TombstoneGC

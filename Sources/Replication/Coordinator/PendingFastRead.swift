@@ -11,9 +11,10 @@ struct PendingFastRead {
     var hedgeAt = Instant.distantFuture
     /// Number of replies required from other replicas.
     let requiredReplies: Int
-    /// Whether this node owns the key. If so, it reads the value locally, and the other replicas
-    /// return only versions.
+    /// Whether the local replica counts towards the level.
     let isLocalOwner: Bool
+    /// Whether the local replica supplies the value, so that the others return only versions.
+    var hasLocalValue: Bool
     /// Whether a Redis connection waits for the read, and takes its reply from `FastPathReplies`.
     let usesFastReply: Bool
     /// The version on which all replies so far agree.
@@ -45,6 +46,7 @@ struct PendingFastRead {
         self.deadline = deadline
         self.requiredReplies = requiredReplies
         self.isLocalOwner = isLocalOwner
+        hasLocalValue = isLocalOwner
         self.usesFastReply = usesFastReply
     }
 
@@ -61,7 +63,7 @@ struct PendingFastRead {
 
     /// Whether the read needs the value from another replica, and none that was asked for it has
     /// replied.
-    var awaitsValue: Bool { !isLocalOwner && queriedForValue & replied == 0 }
+    var awaitsValue: Bool { !hasLocalValue && queriedForValue & replied == 0 }
 
     mutating func markQueried(_ ownerIndex: Int, forValue: Bool) {
         queried |= 1 << UInt16(ownerIndex)
@@ -90,7 +92,7 @@ struct PendingFastRead {
     /// one of them.
     var isComplete: Bool {
         replied.nonzeroBitCount >= requiredReplies
-            && (isLocalOwner || queriedForValue & replied != 0)
+            && (hasLocalValue || queriedForValue & replied != 0)
     }
 
     /// Checks that the read may return, once the local replica agrees if this node is an owner.

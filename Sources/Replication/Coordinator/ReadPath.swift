@@ -50,9 +50,17 @@ package struct ReadPath: ~Copyable {
         _ replica: LocalReplica
     ) {
         let partition = Partition(of: key)
-        let owners =
+        var owners =
             purpose.owner.map { [$0] }
             ?? context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
+        let source = key.bytes.withUnsafeBytes {
+            replica.valueSource($0, replica.store.hash(of: $0, partition: partition), context)
+        }
+        if case .holder = source, let peer = context.holderPeer(of: partition),
+            let index = owners.firstIndex(of: context.peers.all[peer].id)
+        {
+            owners.insert(owners.remove(at: index), at: 0)
+        }
         let local = context.localQuorum(of: partition, at: level)
         var read = PendingRead(
             key: key, partition: partition,
@@ -80,9 +88,10 @@ package struct ReadPath: ~Copyable {
         invariant(
             requests.count(where: \.wantsValue) == 1, rule: "R1",
             "a read starts with the requests \(requests)")
-        if !owners.contains(context.id) {
+        if !owners.contains(context.id) || source.knownLength != nil {
             let isUsable = projection?.size ?? .max <= ProjectedReadMessage.maxCommandSize
-            (read.bytes, read.projection) = (valueSizeEstimate, isUsable ? projection : nil)
+            read.bytes = source.knownLength ?? valueSizeEstimate
+            read.projection = isUsable ? projection : nil
         }
         bytesHeld += read.bytes
         generalPath[id] = read
@@ -130,6 +139,14 @@ package struct ReadPath: ~Copyable {
         var unreachable: [NodeID] = []
         for request in requests {
             generalPath[id]?.outstanding.append(request)
+            if let limit = request.evictionLimit {
+                let lost = LostValueMessage(key: key, limit: limit)
+                if request.owner == context.id {
+                    replica.evict(lost, context)
+                } else {
+                    _ = context.send(lost, id, to: request.owner)
+                }
+            }
             if request.owner == context.id {
                 localRequest = request
             } else if request.wantsValue, let command = generalPath[id]?.projection {
@@ -155,6 +172,17 @@ package struct ReadPath: ~Copyable {
                 wantsValue: localRequest.wantsValue, for: id, mayWait: true, context, replica)
         }
         for owner in unreachable { fail(.unreachable, of: id, from: owner, context, replica) }
+        skipSilentHolder(of: id, context, replica)
+    }
+
+    /// Stops waiting for a silent owner if the read lacks only its value, and can miss instead.
+    private mutating func skipSilentHolder(
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard generalPath[id]?.coordinator.awaitsHolder == true,
+            let request = generalPath[id]?.outstanding.first(where: { context.isSilent($0.owner) })
+        else { return }
+        fail(.unreachable, of: id, from: request.owner, context, replica)
     }
 
     /// Serves a read's request to this node's own replica.
@@ -228,9 +256,9 @@ package struct ReadPath: ~Copyable {
             context.recordReply(from: owner, after: context.now.instant - startedAt)
         }
         // A duplicate version-only reply does not satisfy an outstanding request for the value.
-        let isComplete = reply.isComplete
+        let (isComplete, isFinal) = (reply.isComplete, reply.answersValueRequest)
         generalPath[id]?.outstanding.removeAll {
-            $0.owner == owner && (isComplete || !$0.wantsValue)
+            $0.owner == owner && (isFinal || !$0.wantsValue)
         }
         _ = context.clock.observe(reply.version.clock, at: context.now.wall)
         let bytes = reply.record?.value.count ?? 0
@@ -273,7 +301,7 @@ package struct ReadPath: ~Copyable {
         _ replica: LocalReplica
     ) {
         switch step {
-        case .wait: break
+        case .wait: skipSilentHolder(of: id, context, replica)
         case .send(let requests): sendRequests(requests, for: id, context, replica)
         // A projection cannot repair a replica, so the read starts again without it.
         case .readRepair(let reply, _) where reply.record?.isProjected == true:
@@ -519,7 +547,8 @@ extension ReadPath {
             mayBatch(request, key, hash, context, replica),
             prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
             begin(
-                key, hash, .quorum, .none, until: request.deadline, usesFastReply: false,
+                key, hash, .quorum, .none, from: .nearest, until: request.deadline,
+                usesFastReply: false,
                 prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, context)
         else { return false }
         let index = fastPath.indices.upperBound - 1
@@ -541,7 +570,7 @@ extension ReadPath {
         case .atomic: request.localCopy != nil
         // The general path limits the memory that large values take, and reports stable points.
         case .transaction(_, _, removalBound: nil):
-            context.isOwner(of: hash.partition)
+            context.isOwner(of: hash.partition) && replica.store.witness(of: key, hash) == nil
                 && (!replica.store.hasLargeRecords
                     || replica.store.find(key, hash)?.valueLength ?? 0 <= Self.maxFastPathValueSize)
         default: false
@@ -573,9 +602,29 @@ extension ReadPath {
     }
 }
 
+/// The owner from which a read expects its value.
+enum ValueSource {
+    /// This node if it is an owner, and otherwise the one that answers soonest.
+    case nearest
+    /// The partition's holder. The length is known if this node has the value's witness.
+    case holder(length: Int?)
+
+    var knownLength: Int? { if case .holder(let length) = self { length } else { nil } }
+}
+
 extension LocalReplica {
+    /// A node that is not an owner concludes from its own witnesses that the cache is full.
+    @inline(__always)
+    func valueSource(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext)
+        -> ValueSource
+    {
+        guard store.hasWitnesses else { return .nearest }
+        guard context.isOwner(of: hash.partition) else { return .holder(length: nil) }
+        return store.witness(of: key, hash).map { .holder(length: $0.valueLength) } ?? .nearest
+    }
+
     /// Returns the outcome that a read of the key has if a quorum agrees with this replica; nil if
-    /// this replica does not count towards a quorum.
+    /// this replica does not count towards a quorum, or lacks the value.
     ///
     /// - Parameter withValue: If false, an empty string stands in for the value.
     func localCopy(
@@ -591,8 +640,10 @@ extension LocalReplica {
             case .tombstone: return .tombstone(reply.version)
             case .expired: return .expired(reply.version)
             case .evicted: return .evicted(reply.version)
-            case .value:
-                guard let record else { return nil }
+            case .value, .witness:
+                guard let record, record.isLive(at: context.now.wall),
+                    !(record.isWitness && withValue)
+                else { return nil }
                 return .value(
                     Record(
                         key: key, version: reply.version, expiry: record.expiry,
@@ -773,7 +824,7 @@ extension ReadCoordinator.Outcome {
 }
 
 /// The fast path for reads (docs/design/replication.md). One replica supplies the value, which is
-/// this node if it owns the key. As many others as the consistency level requires return only their
+/// this node if it has it. As many others as the consistency level requires return only their
 /// version. On any disagreement, the read restarts on the general path.
 extension ReadPath {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
@@ -794,7 +845,9 @@ extension ReadPath {
         let level = level ?? context.configuration.readConsistency
         let end = context.operationDeadline
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
-        guard begin(key, hash, level, id, until: end, usesFastReply: true, context) else {
+        let source = replica.valueSource(key, hash, context)
+        guard begin(key, hash, level, id, from: source, until: end, usesFastReply: true, context)
+        else {
             return Self.replyLocally(key, hash, level, to: id, context, replica)
         }
         if let projection {
@@ -832,14 +885,16 @@ extension ReadPath {
     ) -> Bool {
         key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
-            return begin(bytes, hash, level, id, until: end, usesFastReply: false, context)
+            return begin(
+                bytes, hash, level, id, from: replica.valueSource(bytes, hash, context), until: end,
+                usesFastReply: false, context)
         }
     }
 
     /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
     mutating func begin(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
-        _ request: RequestID, until end: Instant, usesFastReply: Bool,
+        _ request: RequestID, from source: ValueSource, until end: Instant, usesFastReply: Bool,
         prepare: PrepareBatchMessage.Suffix? = nil, _ context: NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
@@ -847,10 +902,20 @@ extension ReadPath {
             context.limits.allowsFastPath,
             fastPath.count < context.limits.maxPendingOperations / 4
         else { return false }
-        let isLocalOwner = context.isOwner(of: hash.partition)
+        var holder: Int?
+        if case .holder = source, let peer = context.holderPeer(of: hash.partition),
+            context.peers.acceptsBatches(at: peer)
+        {
+            holder = peer
+        }
+        let isWitness = source.knownLength != nil
+        guard holder != nil || !isWitness else { return false }
+        let isLocalOwner = context.isOwner(of: hash.partition) && !(isWitness && level == .one)
+        let hasLocalValue = isLocalOwner && !isWitness
         let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
         // Large remote values gain nothing from batching, and would use memory while buffered.
-        guard requiredReplies > 0, isLocalOwner || valueSizeEstimate <= Self.maxFastPathValueSize
+        guard requiredReplies > 0,
+            hasLocalValue || source.knownLength ?? valueSizeEstimate <= Self.maxFastPathValueSize
         else { return false }
         costlyInvariant(
             context.quorumRule(of: hash.partition) == .majority, rule: "M2",
@@ -860,19 +925,23 @@ extension ReadPath {
             request, hash, owners == 1 ? .quorum : level, startedAt: context.now.instant,
             deadline: end, requiredReplies: requiredReplies, isLocalOwner: isLocalOwner,
             usesFastReply: usesFastReply)
-        read.prepareSize = UInt8(prepare?.size ?? 0)
+        (read.prepareSize, read.hasLocalValue) = (UInt8(prepare?.size ?? 0), hasLocalValue)
         /// The highest tail latency among the queried replicas, in nanoseconds.
         var tailLatency: Int64 = 0
-        // Unless the value is local, the nearest replica sends it.
+        // Unless the value is local, the holder or the nearest replica sends it.
         var valueSource: Int?
         for _ in 0..<requiredReplies {
-            guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return false }
-            if !isLocalOwner, valueSource == nil { valueSource = ownerIndex }
+            guard
+                let (ownerIndex, peer) = holder.take().map({ (0, $0) })
+                    ?? nextOwner(for: read, context)
+            else { return false }
+            if !hasLocalValue, valueSource == nil { valueSource = ownerIndex }
             read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
             tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
         }
         if fastPath.oldest == nil { hedging.nextFastPathHedge = .distantFuture }
-        if tailLatency < context.retryNanoseconds {
+        // No other owner could send the value of a witness.
+        if tailLatency < context.retryNanoseconds, !isWitness {
             read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
             hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
         }
@@ -1065,11 +1134,13 @@ extension ReadPath {
             let key = key(of: index)
             let record = replica.load(key, read.hash, context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            guard let reply, read.agrees(with: reply.version), !replica.promises.isLocked(read.hash)
+            guard let reply, read.agrees(with: reply.version),
+                !replica.promises.isLocked(read.hash),
+                reply.state != .witness || found != nil
             else {
                 return fallBack(index, context, replica)
             }
-            found = reply.state == .value ? record : nil
+            if reply.state != .witness { found = reply.state == .value ? record : nil }
         }
         costlyInvariant(
             found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",

@@ -626,6 +626,7 @@ extension WritePath {
     ) -> ValueDelta? {
         guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
             let stored = replica.store.find(base), !stored.isTombstone, !stored.isStub,
+            !stored.isWitness,
             stored.valueLength <= value.count * ValueDelta.maxBaseRatio,
             let base = replica.store.original(of: stored)
         else { return nil }

@@ -96,9 +96,16 @@ extension LocalReplica {
     @inline(__always)
     func countRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext) {
         guard context.evicts else { return }
-        _ = store.read(key, hash)
+        recordRead(of: key, hash)
         guard !context.isSoleOwner, context.readReports.recordRead(of: key, hash) else { return }
         context.readReports.send(context)
+    }
+
+    /// Counts a read on this replica. A witness that has become popular will get its value back.
+    @inline(__always)
+    func recordRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash) {
+        guard store.read(key, hash)?.isWitness == true, store.isPopular(key, hash) else { return }
+        witnessRole.recordPopular(key)
     }
 
     /// Counts a client's read if it has found a value. A collection's root stands for its chunks.

@@ -64,7 +64,7 @@ extension LocalReplica {
             // Read repair can send the tombstone of a value that has not been swept here yet.
             guard !sent.isTombstone, let stored = store.find(sent.key, store.hash(of: sent)),
                 stored.version == sent.version, !stored.isTombstone, !stored.isStub,
-                !stored.isCompressed
+                !stored.isCompressed, !stored.isWitness
             else { return }
             invariant(
                 stored.value.elementsEqual(sent.value), rule: "V2",

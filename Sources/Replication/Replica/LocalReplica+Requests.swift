@@ -58,7 +58,7 @@ extension LocalReplica {
         let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         var reply = readReply(key, record, partition, context)
         if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
-        guard wantsValue, let record, reply.isStoredRecord else {
+        guard wantsValue, let record, reply.isStoredRecord, !record.isWitness else {
             return (ReadReplyMessage(reply).encoded(), reply)
         }
         return (ReadReplyMessage.encoded(reply, with: record.encoded), reply)
@@ -112,8 +112,13 @@ extension LocalReplica {
             return .absent(isRecovering: true)
         }
         let state: ReplicaReadReply.State =
-            record.kind == .tombstone
-            ? .tombstone : record.isExpired(at: context.now.wall) ? .expired : .value
+            if record.isTombstone {
+                .tombstone
+            } else if record.isWitness {
+                .witness
+            } else {
+                record.isExpired(at: context.now.wall) ? .expired : .value
+            }
         return ReplicaReadReply(version: record.version, state: state, isRecovering: isRecovering)
     }
 
@@ -128,10 +133,12 @@ extension LocalReplica {
         if let record, record.isLive(at: context.now.wall), context.time.isKnown,
             partitions.countsForQuorum(partition), !promises.hasProvisionalKeys
         {
-            return (record.version, .value)
+            return (record.version, record.isWitness ? .witness : .value)
         }
         let reply = readReply(key, record, partition, context)
-        guard !reply.isRecovering, reply.state != .expired else { return nil }
+        guard !reply.isRecovering, reply.state != .expired, reply.state != .witness else {
+            return nil
+        }
         return (reply.version, reply.state)
     }
 
@@ -151,12 +158,14 @@ extension LocalReplica {
         }
     }
 
-    /// Returns a copy of the key's record, loading its value from disk if necessary.
+    /// Returns a copy of the key's record, loading its value from disk if necessary; nil for a
+    /// witness.
     func loadRecord(_ key: GrepvineKey, _ partition: Partition, _ context: NodeContext)
         -> Record?
     {
         key.bytes.withUnsafeBytes { bytes in
-            load(bytes, store.hash(of: bytes, partition: partition), context).map(\.record)
+            load(bytes, store.hash(of: bytes, partition: partition), context)
+                .flatMap { $0.isWitness ? nil : $0.record }
         }
     }
 
@@ -180,6 +189,7 @@ extension LocalReplica {
         }
         let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
+        if wantsValue, reply.state == .witness { return nil }
         assertMayVote(on: hash.partition)
         if wantsValue, reply.state == .value, let record {
             guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
@@ -239,6 +249,7 @@ extension LocalReplica {
             countMiss(hash, context)
             return .absent
         }
+        guard !record.isWitness else { return .needsCoordinator }
         context.countRequest(for: key)
         context.metrics.reads.hits += 1
         countRead(of: key, hash, context)

@@ -24,6 +24,7 @@ package final class LocalReplica {
     package var deferredReads = DeferredReads()
     package var partitions = PartitionStates()
     package var moves = LocalMoves()
+    var witnessRole = WitnessRole()
     package var pinnedChunks = PinnedCollectionChunks()
     /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
     /// the proposer fails (rule C6).
@@ -423,6 +424,8 @@ extension LocalReplica {
 extension LocalReplica {
     package func beginMaintenance(_ context: NodeContext) {
         evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
+        let isCurrent = isInSync && !evictionRole.lacksReads(at: context.now.instant)
+        store.allowDemotion(in: witnessRole.update(isCurrent: isCurrent, store, context))
         store.use(hugePages: !moves.isUnderLoad)
         maintenance.beginCycle(&store, context)
     }
@@ -488,6 +491,30 @@ extension LocalReplica {
     /// Evicts a key that another owner has evicted.
     func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion) {
         _ = store.evictRecord(of: key, hash, upTo: version)
+    }
+
+    /// Evicts a value of which a read has found only witnesses (rule E4).
+    package func evict(_ lost: LostValueMessage, _ context: NodeContext) {
+        let hash = store.hash(of: lost.key)
+        guard context.isOwner(of: hash.partition),
+            context.clock.observe(lost.limit, at: context.now.wall)
+        else { return }
+        let wasStored = lost.key.bytes.withUnsafeBytes {
+            store.evictRecord(of: $0, hash, upTo: .upperBound(lost.limit))
+        }
+        if wasStored { context.metrics.lostValues += 1 }
+    }
+
+    /// Evicts a witness whose value no owner has, and notifies the other owners.
+    func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion, _ context: NodeContext) {
+        if store.evictWitness(key, version) { context.metrics.lostValues += 1 }
+    }
+
+    /// Stores another owner's value in place of its witness. Returns false if there is no room.
+    func restore(_ value: RecordView, _ context: NodeContext) -> Bool {
+        guard store.restore(value, hash: store.hash(of: value)) else { return false }
+        context.metrics.restoredValues += 1
+        return true
     }
 
     /// Merges the eviction history of another owner.
@@ -1195,6 +1222,7 @@ extension NodeConfiguration {
         settings.reservesSearchIndexes = indexesForGrep
         settings.compression = limits.valueCompression.mode
         if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
+        if let length = limits.minWitnessLength { settings.minWitnessLength = length }
         var store = RecordStore(configuration: settings)
         // Eviction affects the other owners, so it waits until their settings are known.
         if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {

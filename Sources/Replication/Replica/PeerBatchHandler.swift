@@ -49,7 +49,7 @@ package struct PeerBatchHandler {
         }
         for index in batch.indices {
             let (_, hash, key) = batch.item(index, in: replica.store)
-            _ = replica.store.read(key, hash)
+            replica.recordRead(of: key, hash)
         }
         return true
     }
@@ -179,7 +179,8 @@ package struct PeerBatchHandler {
             }
             let hash = replica.store.hash(
                 of: item.baseKey, partition: Slot(of: item.baseKey.bytes).partition)
-            guard let base = replica.load(item.baseKey, hash, context), item.isBased(on: base)
+            guard let base = replica.load(item.baseKey, hash, context), !base.isWitness,
+                item.isBased(on: base)
             else {
                 _ = context.send(.deltaBaseMissing, id, to: peer)
                 continue

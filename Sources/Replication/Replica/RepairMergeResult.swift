@@ -64,7 +64,7 @@ extension LocalReplica {
         var remaining = bytes
         var merged = RepairMergeResult()
         while !remaining.isEmpty {
-            guard let record = RecordView.validated(remaining, checkingCRC: false),
+            guard let record = RecordView.validated(remaining, checkingCRC: false, isCopy: true),
                 accepts(record.partition), stores(record.partition, context)
             else { return nil }
             if collectingKeyHashes {

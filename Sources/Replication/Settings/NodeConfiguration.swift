@@ -275,6 +275,11 @@ public struct NodeLimits: Sendable {
     public var maxMemory: Int? = 1 << 30
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
+    /// Whether a full cache keeps large values that are not popular on one owner only
+    /// (`witnesses`). It applies under `s3fifo`, if no member has a data directory. Default: true.
+    public var usesWitnesses = true
+    /// Overrides `StoreConfiguration.minWitnessLength`, for tests with little data.
+    package var minWitnessLength: Int?
     /// When this node compresses its values (`value-compression`). Members may differ in it.
     public var valueCompression = NodeValueCompression.auto
     /// Overrides `StoreConfiguration.minCompressionBytes`, for tests with little data.

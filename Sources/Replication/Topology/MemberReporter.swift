@@ -21,7 +21,8 @@ package struct MemberReporter {
             isDiskFull: context.metrics.disk?.fullReason != nil,
             isOutOfDescriptors: context.metrics.disk?.isOutOfDescriptors == true,
             hasSpilledValues: replica.store.hasColdValues,
-            lacksReads: replica.evictionRole.lacksReads(at: context.now.instant))
+            lacksReads: replica.evictionRole.lacksReads(at: context.now.instant),
+            heldPartitions: replica.witnessRole.held)
     }
 
     package func linkUp(

@@ -55,7 +55,9 @@ package struct RecordFileReport: Sendable {
                 continue
             }
             if record.isTombstone { tombstones += 1 } else { values += 1 }
-            if record.contentType.isInternal || record.isCompressed { internalValues += 1 }
+            if record.contentType.isInternal || record.isCompressed || record.isWitness {
+                internalValues += 1
+            }
             latest = max(latest, record.clock)
         }
         self.latest = latest.wall

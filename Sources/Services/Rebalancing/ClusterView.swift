@@ -186,6 +186,17 @@ extension ClusterView {
             return false
         }
         return isAvailable(move, of: partition, excluding: recovering)
+            && !mayHaveOnlyCopies(move.source, of: partition)
+    }
+
+    /// Whether an owner that gives up its replica may have values that the partition's holder has
+    /// yet to take over (rule E5).
+    private func mayHaveOnlyCopies(_ source: NodeID?, of partition: Partition) -> Bool {
+        let holder = topology.holder(of: partition)
+        guard let source, reachable.contains(source), reachable.contains(holder) else {
+            return false
+        }
+        return reports[holder]?.witnessed.contains(partition) ?? false
     }
 
     /// Whether enough nodes are up for a joint quorum and for the catch-up.

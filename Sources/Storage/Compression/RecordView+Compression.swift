@@ -4,7 +4,7 @@ import GrepvineDistCore
 /// bits each, and then an LZ4 block. A stub keeps the two numbers.
 extension RecordView {
     static let compressionHeaderSize = 6
-    private static let maxCompressibleLength = 1 << 24 - 1
+    static let maxCompressibleLength = 1 << 24 - 1
     private static let minCompressibleLength = 24
 
     /// Whether the value must be read through a `RecordDecompressor`.
@@ -25,7 +25,7 @@ extension RecordView {
     var hasCompressibleType: Bool { !contentType.isInternal || contentType.isChunk }
 
     var isCompressible: Bool {
-        !isCompressed && storedLength >= Self.minCompressibleLength
+        !lacksPlainValue && storedLength >= Self.minCompressibleLength
             && storedLength <= Self.maxCompressibleLength && hasCompressibleType
     }
 
@@ -38,18 +38,26 @@ extension RecordView {
         let offset = output.count
         output.append(contentsOf: repeatElement(0, count: size(withBlock: block)))
         output.withUnsafeMutableBytes {
-            let copy = $0.baseAddress.unsafelyUnwrapped + offset
-            let length = Self.compressionHeaderSize + block.count
-            let numbers = UInt64(valueLength) | UInt64(dictionary) << 24
-            writeFrame(at: copy, flags: flags | RecordLayout.isCompressed, length: length)
-            withUnsafePointer(to: numbers.littleEndian) {
-                (copy + valueStart).copyMemory(from: $0, byteCount: Self.compressionHeaderSize)
-            }
-            (copy + valueStart + Self.compressionHeaderSize)
-                .copyMemory(from: block, byteCount: block.count)
-            let checksum = RecordWriter.checksum(copy, valueStart + length)
-            copy.storeBytes(of: checksum.littleEndian, as: UInt32.self)
+            writeCopy(
+                at: $0.baseAddress.unsafelyUnwrapped + offset,
+                flags: flags | RecordLayout.isCompressed, block: block, dictionary: dictionary)
         }
+    }
+
+    /// Writes a copy of `size(withBlock:)` bytes that has the block in place of the value.
+    func writeCopy(
+        at copy: UnsafeMutableRawPointer, flags: UInt16, block: [UInt8], dictionary: UInt32
+    ) {
+        let length = Self.compressionHeaderSize + block.count
+        let numbers = UInt64(valueLength) | UInt64(dictionary) << 24
+        writeFrame(at: copy, flags: flags, length: length)
+        withUnsafePointer(to: numbers.littleEndian) {
+            (copy + valueStart).copyMemory(from: $0, byteCount: Self.compressionHeaderSize)
+        }
+        (copy + valueStart + Self.compressionHeaderSize)
+            .copyMemory(from: block, byteCount: block.count)
+        let checksum = RecordWriter.checksum(copy, valueStart + length)
+        copy.storeBytes(of: checksum.littleEndian, as: UInt32.self)
     }
 
     /// Writes everything but the value of a copy that has other flags, another length and no

@@ -20,9 +20,13 @@ package struct RecordView {
     package var checksum: UInt32 { load(RecordLayout.checksum, as: UInt32.self) }
     package var keyLength: Int { Int(load(RecordLayout.keyLength, as: UInt16.self)) }
     var storedLength: Int { Int(load(RecordLayout.valueLength, as: UInt32.self)) }
-    /// The length of the value without compression.
+    /// The length of the value as it was written, also for a compressed record or a witness.
     @inline(__always)
-    package var valueLength: Int { isCompressed ? originalLength : storedLength }
+    package var valueLength: Int { lacksPlainValue ? originalLength : storedLength }
+
+    /// Whether the stored value is a compression header and what follows it.
+    @inline(__always)
+    var lacksPlainValue: Bool { flags & (RecordLayout.isCompressed | RecordLayout.isWitness) != 0 }
 
     var flags: UInt16 { load(RecordLayout.flags, as: UInt16.self) }
 
@@ -37,7 +41,7 @@ package struct RecordView {
     /// Whether the record is a user's string, whose bytes follow at `valueStart`.
     @inline(__always)
     package var isUncompressedString: Bool {
-        flags & (RecordLayout.isTombstone | RecordLayout.isCompressed | RecordLayout.isStub) == 0
+        flags & (RecordLayout.isTombstone | RecordLayout.isStub) == 0 && !lacksPlainValue
             && load(RecordLayout.contentType, as: UInt8.self) < Self.firstSpecialType
     }
 
@@ -97,10 +101,11 @@ package struct RecordView {
     }
 
     /// The value's bytes. If the value was spilled to disk, reading it blocks unless it is in the
-    /// page cache. The record must not be compressed: see `RecordStore.original(of:)`.
+    /// page cache. The record must not be a witness, nor compressed: see
+    /// `RecordStore.original(of:)`.
     @inline(__always)
     package var value: UnsafeRawBufferPointer {
-        precondition(!isCompressed, "the value of a compressed record was read")
+        precondition(!lacksPlainValue, "the value of a compressed record or a witness was read")
         return storedValue
     }
 
@@ -163,9 +168,13 @@ package struct RecordView {
     /// Validates the record at the start of untrusted `bytes`, which may be followed by other data.
     /// Returns nil unless `RecordWriter` could have written every field. Never reads past `bytes`.
     ///
-    /// - Parameter isStored: Whether the bytes are in a segment, where a record may be compressed.
+    /// - Parameters:
+    ///   - isStored: Whether the bytes are in a segment, where a record may be compressed.
+    ///   - isCopy: Whether they come from another owner's store. Only these and stored records may
+    ///     be witnesses.
     package static func validated(
-        _ bytes: UnsafeRawBufferPointer, checkingCRC: Bool, isStored: Bool = false
+        _ bytes: UnsafeRawBufferPointer, checkingCRC: Bool, isStored: Bool = false,
+        isCopy: Bool = false
     ) -> RecordView? {
         guard let start = bytes.baseAddress, bytes.count > RecordLayout.headerSize else {
             return nil
@@ -174,7 +183,7 @@ package struct RecordView {
         // The value and key lengths are below 2³² and 2¹⁶, so the size cannot overflow.
         guard view.keyLength > 0, view.size <= bytes.count, view.hasValidFlags,
             view.hasValidExpiry, view.isStamped == (view.stamp != 0), view.hasValidTrailer,
-            isStored || !view.isCompressed
+            isStored || !view.isCompressed && (isCopy || !view.isWitness)
         else { return nil }
         guard Slot(of: view.key.bytes).partition == view.partition else { return nil }
         guard !checkingCRC || view.checksum == RecordWriter.checksum(start, view.contentEnd)
@@ -191,7 +200,11 @@ package struct RecordView {
     }
 
     private var hasValidFlags: Bool {
-        RecordLayout.areValidFlags(flags & ~RecordLayout.isCompressed, hasValue: storedLength > 0)
+        let plain = flags & ~(RecordLayout.isCompressed | RecordLayout.isWitness)
+        return RecordLayout.areValidFlags(plain, hasValue: storedLength > 0)
+            && (!isWitness
+                || storedLength == Self.compressionHeaderSize
+                    && contentType.rawValue < Self.firstSpecialType)
             && (!isCompressed || storedLength > Self.compressionHeaderSize && hasCompressibleType)
     }
 

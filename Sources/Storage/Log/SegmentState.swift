@@ -5,7 +5,8 @@ import CLinux
 enum SegmentCategory: Int {
     /// Newly written records.
     case new
-    /// Compressed copies of new records. Eviction treats them as new.
+    /// Compressed copies of new records, their witnesses, and those that have stayed beside the
+    /// witnesses. Eviction treats them as new.
     case compressed
     /// Records that have survived an eviction scan (rule E1).
     case main
@@ -43,6 +44,8 @@ struct SegmentState {
     var indexedBytes = 0
     var indexing = SegmentIndexingActivity()
     var compression = CompressionProgress()
+    /// The offset up to which the `DemotionScan` has examined the records.
+    var demotedEnd = 0
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
     /// copy-on-write.
     var dead = DeadRecordBitmap()
@@ -55,6 +58,7 @@ struct SegmentState {
     var liveBytes: Int { tail - deadBytes }
     /// Whether the segment is in S3-FIFO's small queue.
     var isInSmallQueue: Bool { queue == .new || queue == .compressed }
+    var awaitsDemotion: Bool { demotedEnd < tail && !isCold && queue != .stubs }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
     var deadShare: Double { Double(deadBytes) / Double(max(1, tail)) }
 

@@ -171,6 +171,12 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         change(&states[number].compression)
     }
 
+    mutating func didDemote(in number: Int, upTo end: Int) { states[number].demotedEnd = end }
+
+    mutating func restartDemotion() {
+        for number in states.indices { states[number].demotedEnd = 0 }
+    }
+
     mutating func tickIndexing() {
         for number in states.indices where !states[number].isFree {
             let (tail, deadBytes) = (states[number].tail, states[number].deadBytes)

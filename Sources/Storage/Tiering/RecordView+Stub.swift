@@ -27,7 +27,9 @@ extension RecordView {
     @inline(__always)
     var footprint: Int { isStub ? stubSize : size }
 
-    private var stubEnd: Int { valueStart + (isCompressed ? Self.compressionHeaderSize : 0) + 16 }
+    private var stubEnd: Int {
+        valueStart + (lacksPlainValue ? Self.compressionHeaderSize : 0) + 16
+    }
 
     /// The size of this record's stub, in bytes.
     var stubSize: Int { (stubEnd + 7) & ~7 }

@@ -8,7 +8,7 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package static let layout = WireLayout(
         Self.init, \.flags, \.epoch, \.settingsVersion, \.copied, \.caughtUp, \.recovering,
         \.dataBytes, \.capacityBytes, \.evictableBytes, \.receivedBytes, \.savedBytes,
-        \.maxUncompressedBytes)
+        \.maxUncompressedBytes, \.witnessed)
 
     /// Properties of the reporting node.
     package struct Flags: OptionSet, WireValue {
@@ -51,6 +51,8 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package var savedBytes = 0
     /// The most space that the node needs for received values that it has not compressed.
     package var maxUncompressedBytes = RebalanceReport.unlimited
+    /// The partitions in which the node has witnesses.
+    package var witnessed = PartitionSet()
 
     private static let unlimited = 1 << 48
     /// An allowance for the originals that stay in the log until the next checkpoint.
@@ -74,6 +76,7 @@ extension RebalanceReport {
         if replica.recoveringCount > 0 {
             recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })
         }
+        witnessed = replica.store.partitionsWithWitnesses
         dataBytes = replica.store.dataBytes
         savedBytes = max(0, replica.store.savedBytes)
         let policy = context.limits.eviction

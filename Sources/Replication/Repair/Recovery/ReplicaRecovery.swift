@@ -297,6 +297,8 @@ extension ReplicaRecovery {
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
         (message.purpose, message.fingerprints) = (pull.purpose, pull.fingerprints)
+        message.takesWitnesses =
+            !context.keepsAllCopies && context.topology?.holder(of: pull.partition) != context.id
         if pull.purpose != .recovery {
             context.metrics.rebalance.fingerprintBytes += UInt64(
                 8 * (pull.fingerprints?.count ?? 0))

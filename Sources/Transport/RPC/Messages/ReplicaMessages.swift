@@ -284,7 +284,7 @@ package struct ReadReplyMessage {
         case (2, _):
             guard let record = Record(decoding: body.extracting(24...)),
                 record.version == reply.version,
-                state != .absent, state != .evicted,
+                state != .absent, state != .evicted, state != .witness,
                 (record.kind == .tombstone) == (state == .tombstone)
             else { return nil }
             reply.record = record

@@ -1,0 +1,101 @@
+package import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+
+/// The choice of the partitions in which this node holds all values, and of those in which it may
+/// keep witnesses instead (rule E3, docs/design/witnesses.md).
+struct WitnessRole {
+    /// The partitions of which the topology makes each member the holder, and its epoch.
+    private var assignment: (epoch: UInt64, partitions: [NodeID: PartitionSet])?
+    /// When each partition that is assigned to this node last had a witness here.
+    private var lastWitnessed: [Partition: Instant] = [:]
+    /// The partitions whose values the other owners may leave to this node.
+    private(set) var held = PartitionSet()
+    /// The keys of witnesses that have become popular, and wait for the `ValueRestorer`.
+    private var popular: Set<GrepvineKey> = []
+
+    private static let maxPopularKeys = 1024
+
+    /// Updates `held`, and returns the partitions whose holders have reported that they hold them.
+    ///
+    /// - Parameter isCurrent: Whether this replica is in sync, and has not been absent of late.
+    mutating func update(
+        isCurrent: Bool, _ store: borrowing RecordStore, _ context: NodeContext
+    ) -> PartitionSet {
+        var demotable = PartitionSet()
+        guard context.usesWitnesses else {
+            (held, lastWitnessed) = (PartitionSet(), [:])
+            return demotable
+        }
+        let now = context.now.instant
+        held = isCurrent ? partitions(assignedTo: context.id, context) : PartitionSet()
+        if context.topology?.plan != nil {
+            held = PartitionSet(held.elements.filter(context.isEstablishedOwner))
+        }
+        for partition in held.elements where store.hasWitnesses(in: partition) {
+            lastWitnessed[partition] = now
+        }
+        // A search of all owners must not find a witness here, and then another at the source of
+        // the value. Its requests arrive within the operation timeout.
+        lastWitnessed = lastWitnessed.filter { now - $0.value < context.timeouts.operation }
+        for partition in lastWitnessed.keys { held.remove(partition) }
+        for (index, peer) in context.peers.all.enumerated()
+        where peer.isReportCurrent && !context.peers.isLagging(at: index) {
+            var reported = peer.report?.heldPartitions ?? PartitionSet()
+            reported.formIntersection(partitions(assignedTo: peer.id, context))
+            demotable.formUnion(reported)
+        }
+        return demotable
+    }
+
+    /// The partitions of which the current topology makes a member the holder.
+    mutating func partitions(assignedTo member: NodeID, _ context: NodeContext) -> PartitionSet {
+        if let topology = context.topology, assignment?.epoch != topology.epoch {
+            var partitions: [NodeID: PartitionSet] = [:]
+            for partition in Partition.all {
+                partitions[topology.holder(of: partition), default: PartitionSet()].insert(
+                    partition)
+            }
+            assignment = (topology.epoch, partitions)
+        }
+        return assignment?.partitions[member] ?? PartitionSet()
+    }
+
+    /// Notes a popular witness. One that does not fit is noted again at its next read.
+    mutating func recordPopular(_ key: UnsafeRawBufferPointer) {
+        if popular.count < Self.maxPopularKeys { popular.insert(GrepvineKey(Array(key))) }
+    }
+
+    mutating func takePopularKeys() -> [GrepvineKey] {
+        popular.isEmpty ? [] : exchange(&popular, with: []).sorted()
+    }
+}
+
+extension NodeContext {
+    /// Whether a full node gives up its copies of values before it evicts keys.
+    package var usesWitnesses: Bool {
+        limits.usesWitnesses && routes.maxOwnerCount > 1 && areMembersDisposable
+    }
+
+    /// Whether every owner needs every value. Unlike `!usesWitnesses`, this is false while gossip
+    /// has yet to describe a member.
+    var keepsAllCopies: Bool {
+        guard limits.usesWitnesses, limits.eviction == .s3fifo else { return true }
+        return topology?.members.contains { member in
+            gossip.member(member.id).map { $0.metadataVersion > 0 && !$0.metadata.isDiskless }
+                ?? false
+        } ?? false
+    }
+}
+
+/// Tells an owner that a read has found only witnesses of a value, which is thereby evicted. The
+/// sender need not be an owner. There is no reply; the sender reads the key again (rule E4).
+package struct LostValueMessage: DecodablePeerMessage, WireStruct, Equatable {
+    package static let kind = PeerMessageKind.lostValue
+    package static let layout = WireLayout(Self.init, \.key, \.limit)
+    package static let isExtensible = false
+
+    var key: GrepvineKey
+    /// The timestamp up to which the key's versions are evicted.
+    var limit: HybridTimestamp
+}

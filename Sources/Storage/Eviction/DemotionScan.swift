@@ -1,0 +1,34 @@
+import GrepvineDistCore
+
+/// The state of the scan that replaces values by witnesses. It passes once over each sealed
+/// segment, oldest first, and runs only while the store needs room.
+struct DemotionScan {
+    /// The partitions whose values another owner holds.
+    private(set) var partitions = PartitionSet()
+    /// Whether `partitions` has any.
+    private(set) var isEnabled = false
+    /// The segment being scanned; number 0 for none. The serial detects reuse of the number.
+    private var current: (number: Int, serial: UInt64) = (0, 0)
+
+    /// Replaces the partitions. Returns whether any is new, so that all segments are due again.
+    mutating func enable(in new: PartitionSet) -> Bool {
+        var added = new
+        added.subtract(partitions)
+        (partitions, isEnabled) = (new, !new.isEmpty)
+        return !added.isEmpty
+    }
+
+    /// Returns the number of the segment with which to continue; nil if all have been scanned.
+    mutating func nextSegment(in segments: borrowing SegmentTable) -> Int? {
+        let number = segments.number(current.number, ifSerialIs: current.serial)
+        if segments.states[number].awaitsDemotion { return number }
+        var oldest: (number: Int, position: UInt64) = (0, .max)
+        for number in segments.states.indices
+        where !segments.states[number].isOpen && segments.states[number].awaitsDemotion {
+            let position = segments.states[number].queuePosition
+            if position < oldest.position { oldest = (number, position) }
+        }
+        current = (oldest.number, segments.states[oldest.number].serial)
+        return oldest.number == 0 ? nil : oldest.number
+    }
+}
