@@ -1,0 +1,122 @@
+import GrepvineDistCore
+import GrepvineStorage
+import TestSupport
+import Testing
+
+@Suite("Witnesses in the store")
+struct WitnessStoreTests {
+    private static let limit = 2 << 20
+
+    private static func record(
+        _ number: Int, length: Int = 2000, _ type: GrepvineContentType = .bytes
+    ) -> Record {
+        Record(
+            key: GrepvineKey("key-\(number)"), version: .at(UInt64(number + 1)),
+            expiry: GrepvineTime(milliseconds: 1 << 40), contentType: type,
+            value: Array(repeating: UInt8(truncatingIfNeeded: number), count: length))
+    }
+
+    private static func store(demoting partitions: [Partition] = Partition.all) -> TestStore {
+        let store = TestStore(memoryLimit: limit, evicts: true, pageLines: 32)
+        store.store.allowDemotion(in: PartitionSet(partitions))
+        return store
+    }
+
+    private static func isWitness(_ number: Int, in store: TestStore) -> Bool {
+        store.store.hasWitness(of: record(number).key, record(number).version)
+    }
+
+    private static func restore(_ record: Record, in store: TestStore) -> Bool {
+        let hash = store.hash(record.key)
+        return record.encoded().withUnsafeBytes {
+            store.store.restore(RecordView(start: $0.baseAddress!), hash: hash)
+        }
+    }
+
+    @Test("a store with room keeps all values")
+    func room() {
+        let store = Self.store()
+        for number in 0..<600 { store.merge(Self.record(number)) }
+        #expect(store.statistics.witnesses == 0)
+    }
+
+    @Test("a full store gives up values before keys, and its digests do not change (E3)")
+    func full() {
+        let (store, roomy) = (Self.store(), TestStore())
+        for number in 0..<3000 {
+            #expect(store.merge(Self.record(number)) == .accepted)
+            roomy.merge(Self.record(number))
+        }
+        let statistics = store.statistics
+        #expect(statistics.liveKeys == 3000 && statistics.evictions.total == 0)
+        #expect(statistics.witnesses > 2000)
+        #expect(statistics.witnessedBytes == 2000 * statistics.witnesses)
+        #expect(statistics.allocatedBytes <= Self.limit + Self.limit / 64 + 4096)
+        #expect(Partition.all.allSatisfy { store.digest(of: $0) == roomy.digest(of: $0) })
+        #expect(Partition.all.allSatisfy { store.isConsistent($0) })
+    }
+
+    @Test("popular values, small ones, collections and those of held partitions stay")
+    func exceptions() {
+        let kept = [
+            Self.record(0), Self.record(1, length: 255), Self.record(2, .list), Self.record(3),
+        ]
+        let store = Self.store(demoting: Partition.all.filter { $0 != Partition(of: kept[3].key) })
+        for record in kept { store.merge(record) }
+        for _ in 0..<7 { _ = store.read(kept[0].key) }
+        for number in 4..<2000 {
+            store.merge(Self.record(number))
+            if number == 4 { for _ in 0..<6 { _ = store.read(Self.record(4).key) } }
+        }
+        #expect(Self.isWitness(4, in: store))
+        for record in kept { #expect(store.record(record.key) == record) }
+    }
+
+    @Test("a partition that becomes demotable is scanned again")
+    func laterPartitions() {
+        let first = Partition(of: Self.record(0).key)
+        let store = Self.store(demoting: Partition.all.filter { $0 != first })
+        for number in 0..<1500 { store.merge(Self.record(number)) }
+        #expect(!Self.isWitness(0, in: store))
+        store.store.allowDemotion(in: PartitionSet(Partition.all))
+        for number in 1500..<3000 { store.merge(Self.record(number)) }
+        #expect(Self.isWitness(0, in: store))
+    }
+
+    @Test("only the value of its version restores a witness, and a repeated write is identical")
+    func restoring() {
+        let (store, record) = (Self.store(), Self.record(0))
+        for number in 0..<1500 { store.merge(Self.record(number)) }
+        #expect(store.merge(record) == .identical)
+        var other = record
+        other.version = .at(9999)
+        #expect(Self.restore(other, in: store))
+        #expect(Self.isWitness(0, in: store))
+        #expect(Self.restore(record, in: store))
+        #expect(store.record(record.key) == record)
+        #expect(store.isConsistent(Partition(of: record.key)))
+    }
+
+    @Test("a witness is valid only as a copy, and does not replace its value")
+    func copies() throws {
+        let (source, receiver, record) = (Self.store(), Self.store(), Self.record(0))
+        source.merge(record)
+        var bytes: [UInt8] = []
+        let stored = source.store.find(record.key)
+        let isAppended = source.store.appendWitness(of: try #require(stored), to: &bytes)
+        #expect(isAppended)
+        let outcomes = bytes.withUnsafeBytes { bytes -> [MergeOutcome] in
+            #expect(RecordView.validated(bytes, checkingCRC: true) == nil)
+            guard let copy = RecordView.validated(bytes, checkingCRC: true, isCopy: true) else {
+                return []
+            }
+            return [source, receiver].map {
+                $0.store.merge(copy, hash: $0.hash(record.key), isCopy: true)
+            }
+        }
+        #expect(outcomes == [.identical, .accepted])
+        #expect(source.record(record.key) == record)
+        #expect(Self.isWitness(0, in: receiver))
+        #expect(receiver.statistics.witnessedBytes == 2000)
+    }
+}
