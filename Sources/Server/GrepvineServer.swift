@@ -75,7 +75,7 @@ public final class GrepvineServer: @unchecked Sendable {
     /// Until when only peers and quick requests are served, after a long command.
     private var restEnd = Instant.start
     var eviction = ClientEviction()
-    var nextEviction = Instant.start
+    var nextMemoryCheck = Instant.start
     /// The subscribers whose socket buffers have been enlarged.
     var enlargedSockets: Set<UInt64> = []
     var sessions: [UInt64: ServerSession] = [:]

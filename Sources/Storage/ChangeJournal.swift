@@ -85,6 +85,8 @@ package final class ChangeJournal {
     private var blockBytes = 0
     private let blockSize: Int
     private let maxBlockBytes: Int
+    /// A lower limit of `blockBytes`, while memory is short.
+    private var share = Int.max
 
     /// The index by key: for each bucket, the offset of its latest entry plus one. It is built on
     /// demand, and needs no update when entries are trimmed.
@@ -153,16 +155,27 @@ package final class ChangeJournal {
     private func addBlock(fitting entrySize: Int) {
         let size = max(blockSize, entrySize)
         var spare: UnsafeMutableRawBufferPointer?
-        while !blocks.isEmpty, blockBytes + size > maxBlockBytes {
-            let end = blocks.count > 1 ? blocks[1].first : head
-            (oldestTime, oldest) = (max(oldestTime, self[end - 1].time), end)
-            let memory = blocks.removeFirst().memory
-            (blockBytes, lastRead) = (blockBytes - memory.count, 0)
+        while !blocks.isEmpty, blockBytes + size > min(maxBlockBytes, share) {
+            let memory = removeOldestBlock()
             if spare == nil, memory.count == size { spare = memory } else { memory.deallocate() }
         }
         tail = spare ?? .allocate(byteCount: size, alignment: MemoryLayout<Slot>.alignment)
         blocks.append(Block(memory: tail, first: head))
         (blockBytes, free) = (blockBytes + size, (0, size))
+    }
+
+    /// Keeps the entries within `bytes` until the next call, and trims the oldest ones at once.
+    package func limitEntries(to bytes: Int) {
+        share = bytes
+        while blocks.count > 1, blockBytes > share { removeOldestBlock().deallocate() }
+    }
+
+    private func removeOldestBlock() -> UnsafeMutableRawBufferPointer {
+        let end = blocks.count > 1 ? blocks[1].first : head
+        (oldestTime, oldest) = (max(oldestTime, self[end - 1].time), end)
+        let memory = blocks.removeFirst().memory
+        (blockBytes, lastRead) = (blockBytes - memory.count, 0)
+        return memory
     }
 
     /// The entry at an offset in `oldest..<head`. Reading in order takes constant time per entry.

@@ -158,21 +158,32 @@ extension RecordStore {
     ///
     /// A removal writes its new chunks before the old ones are deleted, and a transaction also
     /// writes a commit record. The reserve therefore covers twice the data of a small store. In a
-    /// large store it covers an expiry time for every key. The bound is on the bytes in use, not on
-    /// `room`, so that it also holds while eviction is behind.
+    /// large store it covers an expiry time for every key, unless `maxExcess` reduces it. The bound
+    /// is on the bytes in use, not on `room`, so that it also holds while eviction is behind.
     func reserveAdmits(_ size: Int, freeing old: Int, _ admission: WriteAdmission) -> Bool {
-        guard admission != .ordinary, let reserve = memoryReserve else { return false }
-        return usedBytes + size - old <= capacity + (admission == .repair ? reserve / 4 : reserve)
+        guard admission != .ordinary, let limit = configuration.memoryLimit,
+            let reserve = memoryReserve
+        else { return false }
+        // Repairs can store all that the ordinary writes of another owner have stored.
+        let allowed = admission == .repair ? max(reserve / 4, limit / 16) : reserve
+        return usedBytes + size - old <= capacity + allowed
     }
 
-    private var memoryReserve: Int? {
+    private var fullReserve: Int? {
         configuration.memoryLimit.map { max(min(2 * capacity, 256 << 20), $0 / 4) }
     }
 
-    /// The bytes that transactions may write in total. Overwriting a compressed value can free
-    /// almost nothing, so their net growth is no bound. A quarter of the reserve stays unused.
+    private var memoryReserve: Int? {
+        guard let full = fullReserve, let limit = configuration.memoryLimit else { return nil }
+        return min(full, limit - capacity + (configuration.maxExcess ?? full))
+    }
+
+    /// The bytes that transactions may write in total. Their net growth is no bound if the reserve
+    /// is reduced, or if they overwrite compressed values, which can free almost nothing. A quarter
+    /// of the reserve stays unused.
     package var maxTransactionBytes: Int {
-        guard savedBytes > 0, !canSpill, let reserve = memoryReserve else { return .max }
+        guard !canSpill, let reserve = memoryReserve, savedBytes > 0 || reserve != fullReserve
+        else { return .max }
         return max(0, room + reserve / 4 * 3)
     }
 

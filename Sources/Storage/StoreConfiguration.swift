@@ -10,6 +10,9 @@ package struct StoreConfiguration: Sendable {
     /// limit, writes are rejected as `overloaded`. An eighth is reserved as headroom for dead bytes
     /// and compaction.
     package var memoryLimit: Int?
+    /// The bytes by which the reserve for removals and transactions may exceed `memoryLimit`; nil
+    /// if the process has room for the whole reserve.
+    package var maxExcess: Int?
     /// Whether values that have not been read recently are evicted near the memory limit, so that
     /// writes keep succeeding (rule E1).
     package var evicts: Bool

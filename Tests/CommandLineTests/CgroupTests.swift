@@ -1,3 +1,5 @@
+import GrepvineReplication
+import GrepvineServer
 import Testing
 
 @testable import GrepvineCLI
@@ -29,10 +31,17 @@ struct CgroupTests {
         return values.input(of: .maxMemory).value()
     }
 
-    @Test("the default is half of the lowest limit of the group and its parents")
-    func half() throws {
-        #expect(try Self.maxMemory("serve", files: Self.version2) == "300m")
-        #expect(try Self.maxMemory("serve", files: Self.version1(limit: 8 << 30)) == "4g")
+    private static func values(_ arguments: [String], mebibytes: Int) throws -> ResolvedSettings {
+        var values = try ToolRun.values("serve", arguments).values
+        let files = version1(limit: mebibytes << 20)
+        try values.followCgroupLimit(on: ToolRun.console(files: files))
+        return values
+    }
+
+    @Test("the default follows the lowest limit of the group and its parents")
+    func lowestLimit() throws {
+        #expect(try Self.maxMemory("serve", files: Self.version2) == "344m")
+        #expect(try Self.maxMemory("serve", files: Self.version1(limit: 8 << 30)) == "6g")
     }
 
     @Test("a flag wins, and a group without a limit leaves the default")
@@ -43,13 +52,36 @@ struct CgroupTests {
     }
 
     @Test(
-        "a small container lowers the default of the client memory",
-        arguments: [(256, "32m"), (416, "48m"), (512, "unset")])
-    func clientMemory(_ mebibytes: Int, _ expected: String) throws {
-        var values = try ToolRun.values("serve", []).values
-        let files = Self.version1(limit: mebibytes << 20)
-        try values.followCgroupLimit(on: ToolRun.console(files: files))
-        #expect((values.input(of: .clientMemory).text ?? "unset") == expected)
+        "data gets three quarters of 1 GiB or more, and clients a quarter of the allowance",
+        arguments: [
+            (320, "160m", "32m"), (512, "256m", "48m"), (768, "512m", "48m"), (1024, "768m", "48m"),
+            (2048, "1536m", "112m"),
+        ])
+    func defaults(_ mebibytes: Int, _ data: String, _ clients: String) throws {
+        let values = try Self.values([], mebibytes: mebibytes)
+        #expect(values.input(of: .maxMemory).text == data)
+        #expect(values.input(of: .clientMemory).text == clients)
+    }
+
+    @Test("a flag for data or for clients changes the default of the other")
+    func oneFlag() throws {
+        let clients = try Self.values(["--client-memory", "200m"], mebibytes: 2048)
+        #expect(clients.input(of: .maxMemory).text == "1184m")
+        #expect(clients.input(of: .clientMemory).text == "200m")
+        let large = try Self.values(["--max-memory", "1728m"], mebibytes: 2048)
+        #expect(large.input(of: .clientMemory).text == "64m")
+        let small = try Self.values(["--max-memory", "128m"], mebibytes: 2048)
+        #expect(small.input(of: .clientMemory).text == nil)
+    }
+
+    @Test("each core gets its part of the container, less the memory of the program")
+    func totalMemory() throws {
+        let process = try GrepvineServerConfiguration(
+            Self.values(["--cores", "2"], mebibytes: 2048))
+        let limits = PerCoreNodes.configuration(of: 1, in: process, count: 2).node.limits
+        #expect(limits.maxTotalMemory == 960 << 20)
+        #expect(limits.maxMemory == 768 << 20)
+        #expect(limits.maxClientMemory == 48 << 20)
     }
 
     @Test("the default of --grep-threads follows the affinity mask and the lowest CPU quota")

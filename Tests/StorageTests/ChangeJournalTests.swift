@@ -70,6 +70,25 @@ struct ChangeJournalTests {
         #expect(journal.head - journal.oldest > 12_000 && journal.bytes <= 1 << 20)
     }
 
+    @Test("a lower limit trims the oldest entries at once, and holds until it is raised")
+    func lowerLimit() {
+        let journal = ChangeJournal(memoryLimit: 1 << 20, now: GrepvineTime(milliseconds: 0))
+        func fill() {
+            [UInt8](repeating: 1, count: 16).withUnsafeBytes { key in
+                for _ in 0..<30_000 { journal.append(.set, key, KeyHash(bits: 1), .at(1)) }
+            }
+        }
+        fill()
+        journal.limitEntries(to: 128 << 10)
+        #expect(journal.bytes == 128 << 10)
+        #expect(journal.oldest > 28_000 && journal[journal.oldest].key.count == 16)
+        fill()
+        #expect(journal.bytes == 128 << 10)
+        journal.limitEntries(to: .max)
+        fill()
+        #expect(journal.bytes > 512 << 10)
+    }
+
     @Test("the index takes no memory until a lookup or a backlog needs it")
     func lazyIndex() {
         let journal = ChangeJournal(memoryLimit: 1 << 20, now: GrepvineTime(milliseconds: 0))

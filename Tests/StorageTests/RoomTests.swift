@@ -23,6 +23,29 @@ struct RoomTests {
         #expect(test.merge(record) == .accepted)
     }
 
+    @Test("a reduced reserve holds what transactions may write, and little more")
+    func reducedReserve() {
+        var configuration = StoreConfiguration(memoryLimit: 4 << 20, seed: 1)
+        configuration.maxExcess = 256 << 10
+        test.store = RecordStore(configuration: configuration)
+        var number = 0
+        func fill(_ admission: WriteAdmission) {
+            let value = [UInt8](repeating: 7, count: 1000)
+            var outcome = MergeOutcome.accepted
+            while outcome == .accepted {
+                number += 1
+                let record = Record(key: GrepvineKey("k\(number)"), version: .at(1), value: value)
+                outcome = test.store.merge(batch: [record], admission: admission)
+            }
+        }
+        fill(.ordinary)
+        let (full, promised) = (test.store.usedBytes, test.store.maxTransactionBytes)
+        fill(.reserved)
+        let (used, bound) = (test.store.usedBytes, (4 << 20) + (300 << 10))
+        #expect(promised > 0 && promised <= used - full)
+        #expect(used <= bound)
+    }
+
     @Test("only the keys that the policy may take count as room", arguments: [false, true])
     func policies(onlyExpiring: Bool) {
         test.store.setEvictionPolicy(evicts: true, onlyExpiring: onlyExpiring)

@@ -118,7 +118,7 @@ spec:
             preStop:
               exec:
                 command: [sh, -c, "grepvine await-sync --timeout 90s; sleep 5"]
-          # --max-memory defaults to half of the memory limit. A CPU limit would pause the node.
+          # --max-memory defaults to 3/4 of the memory limit. A CPU limit would pause the node.
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}

@@ -325,6 +325,23 @@ extension Node {
         return context.admit(work, estimate, id)
     }
 
+    /// Divides what the store and the clients leave of the `MemoryAllowance` among the other uses.
+    ///
+    /// - Parameter peerBuffers: The bytes that the runtime holds for its connections to peers.
+    package func shareMemory(peerBuffers: Int) {
+        guard let total = context.limits.maxTotalMemory else { return }
+        // Clients take their memory faster than the others can shed theirs, and hold a request or
+        // a reply twice while it is processed.
+        let clients = 2 * max(context.budget.limit, context.budget.bytes)
+        let sizes =
+            peers.all.map(\.outbox.count) + [
+                writes.generalPath.bytes + writes.fastPath.bytes, handoff.bytes, tracker.bytes,
+                holders.bytes, journalService.journal?.entries.bytes ?? 0,
+            ]
+        let rest = total - store.statistics.allocatedBytes - clients - peerBuffers
+        context.setMemoryShare(MemoryAllowance.share(of: rest, among: sizes))
+    }
+
     /// Continues the work for which the `MemoryBudget` has room. The runtime calls this when it has
     /// counted all replies, and again after it has taken the new effects.
     package func grantMemory() {

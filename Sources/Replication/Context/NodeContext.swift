@@ -64,6 +64,9 @@ package final class NodeContext {
     private var events: [ComponentEvent] = []
     private var firstNewEvent = 0
 
+    /// The most that one use may hold of the `MemoryAllowance`, whatever its own limit is.
+    package private(set) var memoryShare = Int.max
+
     // Observation.
     package var metrics = NodeMetrics()
     /// Whether clients have read or written recently, so that background transfers must yield.
@@ -583,7 +586,7 @@ extension NodeContext {
             writes.generalPath.awaitedBytes + writes.fastPath.bytes + replies.order.bytes
             + atomicCommands.forwardedBytes
         return pending < limits.maxPendingOperations / 2 && read < limits.maxPendingBytes / 4
-            && written < limits.maxPeerOutputBytes / 2
+            && written < min(limits.maxPeerOutputBytes / 2, memoryShare)
     }
 }
 
@@ -603,6 +606,12 @@ extension NodeContext {
     package var budget: MemoryBudget {
         get { replies.budget }
         _modify { yield &replies.budget }
+    }
+
+    /// Changes `memoryShare`. The components that hold more shed the excess at their next tick.
+    package func setMemoryShare(_ bytes: Int) {
+        memoryShare = bytes
+        for peer in peers.all { peer.outbox.blockedLimit = bytes }
     }
 
     /// Raises the size of a holder to `bytes` and returns true, or makes the holder wait and

@@ -279,7 +279,7 @@ package struct WritePath: ~Copyable {
 
     /// Stops tracking a write whose outcome has been reported, unless it is worth waiting for the
     /// remaining replicas. Waiting continues only while one of them is reachable and not
-    /// overloaded, and at most half of the capacity for pending writes is in use.
+    /// overloaded, and the pending writes are within half of their capacity and their share.
     private mutating func retireIfDone(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -287,7 +287,7 @@ package struct WritePath: ~Copyable {
         let missing = write.coordinator.missing
         let overloaded = write.coordinator.overloadedOwners
         if missing.allSatisfy({ !context.isReachable($0) || overloaded.contains($0) })
-            || generalPath.isHalfFull(context.limits)
+            || generalPath.isHalfFull(context.limits) || generalPath.bytes > context.memoryShare
         {
             retire(id, context, replica)
         }

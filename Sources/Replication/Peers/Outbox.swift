@@ -3,6 +3,8 @@ package import GrepvineTransport
 /// Bounded send buffer of encoded frames for one peer (rule W6).
 package final class Outbox {
     private let limit: Int
+    /// The size in bytes from which a blocked outbox takes nothing more.
+    var blockedLimit = Int.max
     private var frames = IOBuffer()
     /// Compresses frame bodies; nil if traffic to this peer is not compressed.
     var compressor: BodyCompressor?
@@ -41,6 +43,11 @@ package final class Outbox {
     /// Whether the outbox is not blocked and less than half full.
     var hasCapacity: Bool { !isBlocked && count < limit / 2 }
 
+    @inline(__always)
+    private func fits(_ size: Int) -> Bool {
+        count + FrameHeader.size + size <= limit && !(isBlocked && count >= blockedLimit)
+    }
+
     /// Appends an item (an ID and an optional payload) to the batch frame of its kind. Items of one
     /// kind stay in order, and all of them precede the next frame that `append` adds. Releases
     /// keep their order with all other items, because one that overtook its prepare would be lost.
@@ -51,7 +58,7 @@ package final class Outbox {
         _ header: @autoclosure () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
         _ payload: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
     ) -> Bool {
-        guard count + FrameHeader.size + 8 + payload.count <= limit else {
+        guard fits(8 + payload.count) else {
             dropped += 1
             return false
         }
@@ -123,7 +130,7 @@ package final class Outbox {
     /// Appends a frame. Returns false if it does not fit, in which case it is definitely not sent.
     func append(_ header: FrameHeader, _ body: [UInt8]) -> Bool {
         closeFrame()
-        guard frames.count + FrameHeader.size + body.count <= limit else {
+        guard fits(body.count) else {
             dropped += 1
             return false
         }

@@ -1220,6 +1220,9 @@ extension NodeConfiguration {
             seed: seed)
         settings.evictsOnlyExpiring = settings.evicts && limits.eviction == .volatileS3fifo
         settings.reservesSearchIndexes = indexesForGrep
+        if let total = limits.maxTotalMemory, let limit = limits.maxMemory {
+            settings.maxExcess = MemoryAllowance.storeExcess(of: total - limit)
+        }
         settings.compression = limits.valueCompression.mode
         if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
         if let length = limits.minWitnessLength { settings.minWitnessLength = length }

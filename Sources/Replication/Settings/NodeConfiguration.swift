@@ -273,6 +273,9 @@ public struct NodeLimits: Sendable {
     package var minDeltaSize = 512
     /// Maximum memory for records and indexes in bytes; nil for no limit. Default: 1 GiB.
     public var maxMemory: Int? = 1 << 30
+    /// The memory in bytes for the store and the `MemoryAllowance` together; nil outside a
+    /// container, where each use has only its own limit.
+    package var maxTotalMemory: Int?
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
     /// Whether a full cache keeps large values that are not popular on one owner only

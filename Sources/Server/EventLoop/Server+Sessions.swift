@@ -459,6 +459,12 @@ extension GrepvineServer {
         if store.spills, let limit = store.memoryLimit, node.context.metrics.residentBytes > limit {
             node.replica.store.dropColdPages()
         }
+        // What one use has freed stays resident, and does not serve another that maps its memory.
+        if let total = node.context.limits.maxTotalMemory,
+            node.context.metrics.residentBytes > total
+        {
+            grepvine_trim_heap()
+        }
     }
 }
 
@@ -500,11 +506,16 @@ extension GrepvineServer {
     /// Frees memory if the budget is short, and continues the work that has waited for it.
     func balanceMemory() {
         node.context.budget.countSharedPayloads()
-        guard node.context.budget.isShort || node.context.budget.hasWaiters else { return }
-        if nextEviction <= now.instant {
-            nextEviction = now.instant + .milliseconds(10)
-            evictClients()
+        let isDue = nextMemoryCheck <= now.instant
+        if isDue {
+            nextMemoryCheck = now.instant + .milliseconds(10)
+            let buffers = links.values.reduce(0) {
+                $0 + ($1.session?.connection.output.capacity ?? 0)
+            }
+            node.shareMemory(peerBuffers: buffers)
         }
+        guard node.context.budget.isShort || node.context.budget.hasWaiters else { return }
+        if isDue { evictClients() }
         node.grantMemory()
         drainEffects()
     }

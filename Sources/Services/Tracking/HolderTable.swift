@@ -128,7 +128,7 @@ package struct HolderTable {
         let limit = context.now.instant - Self.streamTimeout
         streams = streams.filter { $0.value.lastHeard > limit }
         updateBroadcast(replica)
-        guard streams.isEmpty else { return }
+        guard streams.isEmpty else { return evictExcess(context, replica) }
         (table, holderCount) = (TrackingTable(), 0)
         replica.keyChanges.unwatchAll()
     }
@@ -156,7 +156,12 @@ package struct HolderTable {
         invariant(
             holderCount >= table.count, rule: "I2",
             "\(table.count) keys have only \(holderCount) registrations")
-        while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
+        evictExcess(context, replica)
+    }
+
+    private mutating func evictExcess(_ context: NodeContext, _ replica: LocalReplica) {
+        let limit = min(context.limits.maxTrackingMemory, context.memoryShare)
+        while bytes > limit, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
             invalidate(oldest, cause: .zero, context, replica) { _ in true }
         }

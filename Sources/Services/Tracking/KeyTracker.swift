@@ -248,11 +248,16 @@ extension KeyTracker {
         owners.limitHeartbeats(to: start)
         currentAt[index] = min(currentAt[index], start)
         allCurrentAt = min(allCurrentAt, start)
-        while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
+        evictExcess(context)
+        return true
+    }
+
+    private mutating func evictExcess(_ context: NodeContext) {
+        let limit = min(context.limits.maxTrackingMemory, context.memoryShare)
+        while bytes > limit, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
             invalidate(oldest, cause: .zero)
         }
-        return true
     }
 
     /// Sends a client an invalidation of a key, whether it holds the key or not.
@@ -391,6 +396,7 @@ extension KeyTracker {
     /// and sends the next heartbeat.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard !clients.isEmpty else { return }
+        evictExcess(context)
         let now = context.now.instant
         if clients[Self.blockedClients] != nil, nextSlowHeartbeat <= now {
             nextSlowHeartbeat = now + Self.slowHeartbeatInterval

@@ -39,6 +39,9 @@ package struct ResolvedSettings: Sendable {
     private var flagOrder: [Setting] = []
     /// Warnings to print, such as for a flag that was given twice.
     package private(set) var warnings: [String] = []
+    /// The memory that the container leaves for the data and buffers of one `serve`, or of each
+    /// node of `dev`, in bytes; nil if it has no limit.
+    package var totalMemory: Int?
 
     package init(_ settings: [Setting]) { self.settings = settings }
 

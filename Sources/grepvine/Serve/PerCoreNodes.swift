@@ -63,6 +63,7 @@ enum PerCoreNodes {
         let siblings = (0..<count).map { GrepvineAddress(host: host, port: base.port + UInt16($0)) }
         perCore.node.seeds += siblings.filter { !base.node.seeds.contains($0) }
         perCore.node.limits.maxMemory = base.node.limits.maxMemory.map { $0 / count }
+        perCore.node.limits.maxTotalMemory = base.node.limits.maxTotalMemory.map { $0 / count }
         perCore.node.limits.maxClientMemory = max(
             base.node.limits.clientMemory / count, minClientMemoryPerCore)
         perCore.maxConnections = (base.maxConnections + count - 1) / count

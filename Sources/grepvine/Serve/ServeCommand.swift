@@ -71,6 +71,7 @@ extension GrepvineServerConfiguration {
             (setting.binding as? SettingBinding)?.set(&self, values.input(of: setting))
         }
         node.limits.maxValueSize = values[.maxValueSize]
+        node.limits.maxTotalMemory = values.totalMemory
         node.limits.maxConcurrentSearches = node.limits.maxConcurrentGreps
         node.gossip.minDeadProbeDelay = min(
             node.gossip.minDeadProbeDelay, node.gossip.maxDeadProbeDelay)

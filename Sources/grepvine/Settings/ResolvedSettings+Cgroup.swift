@@ -1,11 +1,11 @@
 import GrepvineDistCore
+import GrepvineReplication
 import GrepvineServer
 import GrepvineTools
 
 extension ResolvedSettings {
-    /// Replaces the default of `--max-memory` with half of the cgroup's limit, if there is one. The
-    /// other half is for the program and three times `--client-memory`, whose default is lowered
-    /// if it would not fit. Also derives the default of `--grep-threads` from the CPU limits.
+    /// Derives the defaults of `--max-memory`, `--client-memory` and `--grep-threads` from the
+    /// limits of the cgroup, if it has any.
     mutating func followCgroupLimit(on console: Console) throws(CommandError) {
         guard accepts(.maxMemory) else { return }
         let limits = ProcessLimits { try? console.readFile(RawArgument($0)) }
@@ -14,13 +14,31 @@ extension ResolvedSettings {
         if !isSet(.grepThreads), let count = limits.grepThreads(nodes: nodes * cores) {
             try set(.grepThreads, to: RawArgument(String(count)), from: .defaultValue)
         }
-        guard origin(of: .maxMemory) == .defaultValue, let limit = limits.memory else { return }
-        // Each node of `dev` gets the whole setting, whereas the cores of `serve` share it.
-        let mebibytes = max(16 * cores, (limit / 2 / nodes) >> 20)
-        try set(.maxMemory, to: RawArgument(ByteSizeFormat.text(mebibytes << 20)), from: .cgroup)
-        let budget = (((limit / nodes) >> 20) - mebibytes - 64) / 3
-        guard budget < 64, !isSet(.clientMemory) else { return }
-        let size = ByteSizeFormat.text(max(32 * cores, budget) << 20)
-        try set(.clientMemory, to: RawArgument(size), from: .cgroup)
+        guard let limit = limits.memory else { return }
+        try divideMemory(perNode: limit / nodes / cores, cores: cores)
+    }
+
+    /// Divides the memory of each node. A node of `dev` gets the whole of a setting, whereas the
+    /// cores of `serve` share it.
+    private mutating func divideMemory(perNode size: Int, cores: Int) throws(CommandError) {
+        func text(_ bytes: Int) -> RawArgument {
+            RawArgument(ByteSizeFormat.text(((bytes >> 20) << 20) * cores))
+        }
+        func perCore(_ setting: Setting) -> Int {
+            let bytes: Int = input(of: setting).value()
+            return bytes / cores
+        }
+        let clients = isSet(.clientMemory) ? perCore(.clientMemory) : nil
+        if origin(of: .maxMemory) == .defaultValue {
+            let bytes = MemoryAllowance.storeLimit(inContainer: size, clientMemory: clients)
+            try set(.maxMemory, to: text(max(16 << 20, bytes)), from: .cgroup)
+        }
+        let total = size - MemoryAllowance.programBytes
+        totalMemory = total * cores
+        var usual = NodeLimits()
+        usual.maxMemory = perCore(.maxMemory) * cores
+        let budget = MemoryAllowance.clientMemory(of: total - perCore(.maxMemory))
+        guard clients == nil, budget * cores < usual.clientMemory else { return }
+        try set(.clientMemory, to: text(budget), from: .cgroup)
     }
 }

@@ -244,13 +244,14 @@ extension Setting {
         to: \.node.limits.maxMemory,
         .limits, for: nodes,
         "Memory limit for data and indexes, at least 16m; see --eviction. "
-            + "In a container with a memory limit, the default is half of that limit.")
+            + "In a container with a memory limit, the default is three quarters of that limit,"
+            + " and less below 1g.")
     static let clientMemory = Setting(
         key: "client.memory", .bytes(GrepvineServerConfiguration.clientMemoryRange),
         to: \.node.limits.maxClientMemory, .limits, for: nodes,
         "Memory budget for the requests, replies and streams of all clients, in addition to "
-            + "--max-memory. Default: a quarter of --max-memory, and at least 64m unless the"
-            + " container is small. The minimum is 32m.")
+            + "--max-memory. Default: a quarter of --max-memory, and at least 64m; in a"
+            + " container, at most a quarter of the memory that is left. The minimum is 32m.")
     static let eviction = Setting(
         key: "eviction", .choice(of: NodeEviction.self), to: \.node.limits.eviction, .limits,
         for: nodes,

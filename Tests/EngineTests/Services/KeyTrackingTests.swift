@@ -184,6 +184,18 @@ struct KeyTrackingTests {
         #expect(client.invalidated == ["a", "b"] && count == 3)
     }
 
+    @Test("both tables invalidate their oldest keys when their share of the memory falls")
+    func fallingShare() {
+        let client = PollingClient()
+        for key: GrepvineKey in ["a", "b", "c", "d", "e"] { client.read(key) }
+        let (tracker, owner) = (client.cluster.nodes[0].node, client.cluster.nodes[2].node)
+        #expect(tracker.trackedKeyCount == 5 && owner.holders.count == 5)
+        tracker.context.setMemoryShare(1000)
+        owner.context.setMemoryShare(0)
+        client.cluster.advance(.milliseconds(200))
+        #expect(tracker.trackedKeyCount == 3 && owner.holders.count == 0)
+    }
+
     @Test("clients share the bytes of a key, and an owner counts each node that holds it (W6)")
     func memory() {
         let cluster = ThreeNodeCluster()

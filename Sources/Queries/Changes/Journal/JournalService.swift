@@ -88,6 +88,7 @@ package struct JournalService {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         startIfRequested(context, replica)
         guard let entries = journal?.entries else { return }
+        entries.limitEntries(to: context.memoryShare)
         entries.updateIndex(leaving: Self.maxUnindexed)
         journal?.updateCoverage(context, replica)
         let limit = context.now.instant - context.timeouts.idleStream

@@ -52,7 +52,13 @@ package struct HintedHandoff {
                 }
             }
         }
-        while bytes > settings.memory, let largest = largest {
+        return dropped + shrink(to: settings.memory)
+    }
+
+    /// Drops the largest queues until the hints fit, and returns their owners and partitions.
+    private mutating func shrink(to limit: Int) -> [(owner: NodeID, partition: Partition)] {
+        var dropped: [(owner: NodeID, partition: Partition)] = []
+        while bytes > limit, let largest = largest {
             update(largest.owner) { $0.drop(largest.partition) }
             dropped.append(largest)
         }
@@ -115,8 +121,9 @@ extension HintedHandoff {
         _ records: UnsafeRawBufferPointer, for owner: NodeID, _ context: NodeContext
     ) {
         invariant(owner != context.id, rule: "H1", "a node stores a hint for itself")
-        let (now, settings) = (context.now.instant, context.configuration.hints)
-        for dropped in add(records, for: owner, missedAt: now, settings) {
+        var settings = context.configuration.hints
+        settings.memory = min(settings.memory, context.memoryShare)
+        for dropped in add(records, for: owner, missedAt: context.now.instant, settings) {
             context.markDirty(dropped.partition, at: dropped.owner)
         }
     }
@@ -237,6 +244,9 @@ extension HintedHandoff {
     /// A hint also expires when this node has evicted a value that is as recent. The other owners
     /// may have evicted its value, which would then displace a live one on the owner that returns.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        for dropped in shrink(to: context.memoryShare) {
+            context.markDirty(dropped.partition, at: dropped.owner)
+        }
         for owner in spans.keys.sorted() where isEmpty(for: owner) || !context.isReachable(owner) {
             spans.removeValue(forKey: owner)?.end(isEmpty(for: owner) ? .cancelled : .unavailable)
         }

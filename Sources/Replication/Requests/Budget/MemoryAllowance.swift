@@ -1,0 +1,40 @@
+/// The division of a container's memory among the store and the other uses (docs/design/node.md).
+///
+/// The allowance is what the store's limit and the program leave. The limits of clients and of the
+/// store's reserve are fixed parts of it. The uses that can shed load share what is left.
+package enum MemoryAllowance {
+    /// The memory of the program, its threads and the allocator, for each node of a process.
+    package static let programBytes = 64 << 20
+    /// The least that a use may hold, so that it keeps working however short memory is.
+    package static let minShare = 4 << 20
+    /// The allowance of a container of 1 GiB. By default, only one below 512 MiB has a smaller one.
+    private static let usualBytes = 192 << 20
+    /// The smallest allowance from which limits are derived.
+    private static let minBytes = 128 << 20
+
+    /// Returns the default limit of the store, from half to three quarters of a node's container.
+    ///
+    /// - Parameter clientMemory: The budget for clients, if the operator has chosen one.
+    package static func storeLimit(inContainer size: Int, clientMemory: Int?) -> Int {
+        let allowance = max(usualBytes, 4 * (clientMemory ?? 0))
+        return max(size / 2, min(size / 4 * 3, size - programBytes - allowance))
+    }
+
+    /// Returns the highest default of the budget for clients, who can take three times as much.
+    package static func clientMemory(of allowance: Int) -> Int { max(allowance, minBytes) / 4 }
+
+    /// Returns the bytes by which the store's reserve may exceed its limit.
+    static func storeExcess(of allowance: Int) -> Int { max(allowance, minBytes) / 8 }
+
+    /// Returns the most that one use may hold: its max-min fair share of `bytes`, if one more share
+    /// stays free for a use that begins to grow.
+    ///
+    /// - Parameter sizes: The bytes that each use holds now.
+    package static func share(of bytes: Int, among sizes: [Int]) -> Int {
+        var (rest, shares) = (bytes, sizes.count + 1)
+        for size in sizes.sorted() where size < rest / shares {
+            (rest, shares) = (rest - size, shares - 1)
+        }
+        return max(minShare, rest / shares)
+    }
+}
