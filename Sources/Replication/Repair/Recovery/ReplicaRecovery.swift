@@ -700,6 +700,15 @@ extension ReplicaRecovery {
         return context.configuration.rebalance.concurrency * (isUrgent ? 8 : 1)
     }
 
+    /// The number of partitions to copy at once. Clients' requests wait until all pages that have
+    /// arrived are merged, so under load only small partitions may exceed the configured number.
+    private func copyConcurrency(_ context: NodeContext, _ replica: LocalReplica) -> Int {
+        let (usual, most) = (context.configuration.rebalance.concurrency, Self.concurrency(context))
+        guard most > usual, moves.pacer.isUnderLoad(context) else { return most }
+        let partitionBytes = max(1, replica.store.statistics.liveBytes / Partition.count)
+        return min(most, usual * max(1, TransferPacer.limitsUnderLoad.pageBytes / partitionBytes))
+    }
+
     private mutating func startCatchUps(
         _ topology: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -766,7 +775,7 @@ extension ReplicaRecovery {
     ) {
         let running = partitions(pulledFor: .copy)
         var slots = min(
-            Self.concurrency(context) - running.count,
+            copyConcurrency(context, replica) - running.count,
             MovePulls.maxCopiedAhead - replica.moves.copied.count - running.count)
         guard slots > 0 else { return }
         var wanted = replica.moves.learning
