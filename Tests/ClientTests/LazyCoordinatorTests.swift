@@ -37,6 +37,7 @@ struct LazyCoordinatorTests {
             value(.zero, of: key), .absent(isRecovering: true), .absent(stablePoint: new.clock),
             .evicted(upTo: new.clock), ReplicaReadReply(version: new, state: .tombstone),
             ReplicaReadReply(version: new, state: .expired),
+            ReplicaReadReply(version: new, state: .witness),
         ]
     }
 
@@ -45,7 +46,8 @@ struct LazyCoordinatorTests {
     {
         switch step {
         case .wait: .wait
-        case .send(let requests): .send(requests)
+        case .send(let requests):
+            requests.allSatisfy { $0.evictionLimit == nil } ? .send(requests) : .fallBack
         case .readRepair, .reconcile: .fallBack
         case .finish(let outcome):
             if case .entry(let entry) = read.clientResponse(outcome, of: key) {

@@ -83,6 +83,8 @@ final class ClientEventLoop: @unchecked Sendable {
     /// Selects the owners that reads contact first. It changes only when the output is flushed, so
     /// the reads of one loop iteration share frames and complete together.
     @safe var readRotation = 0
+    /// Until this time, reads ask a key's first owner for the value, as others may be witnesses.
+    @safe var holderReadsEndAt = Instant.start
     /// The earliest time at which a read may need hedging (rule R3).
     @safe var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.

@@ -285,6 +285,9 @@ package struct ReadCoordinator: Sendable {
         replicas.reduce(.zero) { max($0, $1.reply?.version ?? .zero) }
     }
 
+    /// Whether any replica has reported a record.
+    package var hasFoundRecord: Bool { replicas.contains { $0.reply?.isStoredRecord == true } }
+
     /// The replicas that count towards the level.
     var voters: ArraySlice<ReplicaState> { replicas[..<voterCount] }
 

@@ -59,6 +59,8 @@ extension ReadCoordinator {
                 StoredEntry(
                     value: record.value, contentType: record.contentType, version: record.version,
                     expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp))
+        // A batched version may hide a witness, whose eviction a node must complete (rule E4).
+        case .evicted where hasFoundRecord: nil
         case .absent, .tombstone, .expired, .evicted: .entry(nil)
         case .value, .failed: nil
         }
