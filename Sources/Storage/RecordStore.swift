@@ -1677,9 +1677,10 @@ extension RecordStore {
 
     /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
     /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
-    /// removed.
+    /// removed. A value that `isLost` is not counted as evicted by a peer.
     package mutating func evictRecord(
-        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion
+        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion,
+        isLost: Bool = false
     ) -> Bool {
         let slot = index.slot(of: key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
@@ -1689,7 +1690,7 @@ extension RecordStore {
         guard let slot, let stored, !stored.isDeleted else { return false }
         if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
             collections.markChanged(chunk.collection)
-        } else {
+        } else if !isLost {
             evictor.counts.byPeer += 1
         }
         removeEvicted(stored, in: slot, hash)

@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import Testing
 
 @testable import GrepvineCLI
@@ -18,6 +19,16 @@ struct SafeguardTests {
         let weights = ["a": 600, "b": 100, "c": 100]
         let expected: [String: Double] = ["a": 1, "b": 0.5, "c": 0.5]
         #expect(EvictionForecast.shares(of: weights, replicas: 2) == expected)
+    }
+
+    @Test(
+        "restored values displace what exceeds the eviction threshold after compression",
+        arguments: [(0, 0), (100, 0), (1000, 400)])
+    func displaced(witnessedBytes: Int, expected: Int) {
+        var node = NodeHealth()
+        (node.memory, node.evictionStart, node.witnessedBytes) = (900, 1000, witnessedBytes)
+        (node.storedBytes, node.originalBytes) = (800, 1600)
+        #expect(EvictionForecast.displacedBytes(on: node) == expected)
     }
 
     @Test(

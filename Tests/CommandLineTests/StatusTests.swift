@@ -94,6 +94,19 @@ struct StatusTests {
         #expect(health.json.contains(#""hit_ratio":0.8,"evicted_miss_ratio":0.25,"#))
     }
 
+    @Test("a value with one copy counts once for its two witnesses, and is no problem")
+    func singleCopies() {
+        let all = (1...3).map { Self.seen($0) }
+        #expect(!Self.health(all).text().contains("one copy"))
+        let health = Self.health(all) {
+            $0.health?.witnesses = 1000
+            $0.health?.witnessedBytes = 2 << 20
+        }
+        #expect(health.isHealthy && health.warnings.isEmpty)
+        #expect(health.text().contains("\none copy: 3.0 MiB in 1,500 values;"))
+        #expect(health.json.contains(#""single_copy_keys":1500,"single_copy_bytes":3145728"#))
+    }
+
     @Test("the table of memory has all totals, and the parts that are in use")
     func memory() {
         let health = Self.health((1...3).map { Self.seen($0) }) {

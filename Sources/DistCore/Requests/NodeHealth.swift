@@ -29,6 +29,9 @@ package struct NodeHealth: Hashable, Sendable, Codable {
     package var indexedBytes = 0
     /// The client reads that the node has served in the last five minutes.
     package var recentReads = ReadCounts()
+    /// The part of `keys` whose values only another owner has, and the length of those values.
+    package var witnesses = 0
+    package var witnessedBytes = 0
 
     package init() {}
 }

@@ -13,11 +13,12 @@ extension PrometheusRenderer {
         report.counter(
             "repairs_total",
             "Stale or missing records repaired, by cause: anti-entropy or recovery (copied to "
-                + "this node), read (read repair by this node on any replica).",
+                + "this node), read (read repair by this node on any replica), witness (value "
+                + "fetched in place of its witness).",
             by: "cause",
             [
                 ("anti-entropy", repair.applied), ("recovery", node.metrics.recordsSynced),
-                ("read", node.metrics.readRepairs),
+                ("read", node.metrics.readRepairs), ("witness", node.metrics.restoredValues),
             ])
         let status = node.repairReport(of: nil)
         report.gauge(

@@ -147,11 +147,11 @@ extension PrometheusRenderer {
             "evictions_total",
             "Keys evicted from this node to free memory, by reason: limit (not read"
                 + " recently), expired (TTL had run out), peer (another replica evicted the"
-                + " key).",
+                + " key), lost (this node had a witness, and no replica had the value).",
             by: "reason",
             [
                 ("limit", store.evictions.unread), ("expired", store.evictions.expired),
-                ("peer", store.evictions.byPeer),
+                ("peer", store.evictions.byPeer), ("lost", node.metrics.lostValues),
             ])
     }
 }

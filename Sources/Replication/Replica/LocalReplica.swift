@@ -500,7 +500,7 @@ extension LocalReplica {
             context.clock.observe(lost.limit, at: context.now.wall)
         else { return }
         let wasStored = lost.key.bytes.withUnsafeBytes {
-            store.evictRecord(of: $0, hash, upTo: .upperBound(lost.limit))
+            store.evictRecord(of: $0, hash, upTo: .upperBound(lost.limit), isLost: true)
         }
         if wasStored { context.metrics.lostValues += 1 }
     }

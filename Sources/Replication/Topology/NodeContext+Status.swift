@@ -169,5 +169,6 @@ extension NodeHealth {
         evictions = Int(clamping: statistics.evictions.unread)
         (storedBytes, originalBytes) = (statistics.storedBytes, statistics.originalBytes)
         indexedBytes = statistics.searchIndexedBytes
+        (witnesses, witnessedBytes) = (statistics.witnesses, statistics.witnessedBytes)
     }
 }

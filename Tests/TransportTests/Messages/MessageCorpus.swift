@@ -255,6 +255,7 @@ enum MessageCorpus {
         report.memoryUses = [MemoryUse("store", 1 << 33), MemoryUse("clients.greps", 0)]
         (report.storedBytes, report.originalBytes) = (5, 1 << 34)
         (report.indexedBytes, report.recentReads.hits) = (4, 1 << 40)
+        (report.witnesses, report.witnessedBytes) = (6, 1 << 36)
         return report
     }()
 
