@@ -21,6 +21,7 @@ extension MessageKind {
         (report.savedBytes, report.maxUncompressedBytes, report.evictableBytes) = (3, 4, 2)
         report.copied.insert(Partition(number: 0))
         report.caughtUp.insert(Partition(number: 1023))
+        report.witnessed.insert(Partition(number: 64))
         return report
     }()
 
@@ -30,6 +31,7 @@ extension MessageKind {
         var message = RecoveryPullMessage(
             partition: Partition(number: 7), cursor: 1, digest: .empty, horizon: .none)
         (message.purpose, message.fingerprints) = (purpose, fingerprints)
+        message.takesWitnesses = purpose == .copy
         return message.encoded()
     }
 

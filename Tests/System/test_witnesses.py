@@ -1,0 +1,104 @@
+"""Full caches that keep one copy of the values that are rarely read."""
+
+import base64
+import json
+import os
+
+from harness import Connection, call, wait_until
+
+CACHE = "--max-memory", "16m", "--eviction", "s3fifo"
+# These have 20 MB, so they fit into three nodes only with witnesses.
+KEYS = [f"key{number}" for number in range(5000)]
+POPULAR = [f"popular{number}" for number in range(20)]
+
+
+def label(key, generation):
+    return f"value {generation} of {key} ".encode()
+
+
+def write(node, keys, generation=1):
+    """Writes incompressible values of 4 kB, and reads the popular keys in between."""
+    with Connection(node.resp) as client:
+        for start in range(0, len(keys), 50):
+            writes = [("SET", key, label(key, generation) + base64.b64encode(os.urandom(3000)))
+                      for key in keys[start:start + 50]]
+            assert set(client.pipeline(writes)) == {b"OK"}
+            client.pipeline([("GET", key) for key in POPULAR])
+
+
+def hits(node, keys, generation=1):
+    """Returns the keys that have a value. Any reply but that value or a miss fails the test."""
+    with Connection(node.resp) as client:
+        values = {key: client.call("GET", key) for key in keys}
+    found = [key for key in keys if values[key] is not None]
+    assert [key for key in found if not values[key].startswith(label(key, generation))] == []
+    return found
+
+
+def single_copies(node):
+    return json.loads(node.get("/v1/status"))["single_copy_keys"]
+
+
+def full_cache(new_cluster):
+    cluster = new_cluster(*CACHE)
+    first, *_ = cluster.start(3)
+    write(first, POPULAR)
+
+    def holds_all_keys():
+        # Until the holders have reported their partitions, the nodes can only evict.
+        write(first, KEYS)
+        return call(first.resp, "DBSIZE") > 0.98 * len(KEYS)
+
+    wait_until("the keys fit", holds_all_keys)
+    assert single_copies(first) > 1000
+    return cluster
+
+
+def test_witnesses_make_room_for_more_keys(new_cluster):
+    keys = [f"key{number}" for number in range(12000)]
+    sizes = {}
+    for setting in "on", "off":
+        first, *_ = new_cluster(*CACHE, "--witnesses", setting).start(3)
+        write(first, keys)
+        sizes[setting] = call(first.resp, "DBSIZE")
+        assert ("one copy: " in first.require("status")) == (setting == "on")
+    assert sizes["on"] > 2 * sizes["off"]
+
+
+def test_a_killed_node_costs_only_unpopular_values(new_cluster):
+    cluster = full_cache(new_cluster)
+    first, second, third = cluster.members
+    write(first, KEYS, generation=2)
+    assert len(first.require("grep", "-l", "^value 2 ").split()) > 0.95 * len(KEYS)
+    third.kill()
+    assert first.run("grep", "-l", "^value 2 ")[0] == 3
+    found = hits(first, KEYS, generation=2)
+    assert 0.6 * len(KEYS) < len(found) < 0.95 * len(KEYS)
+    assert set(hits(second, KEYS, generation=2)) <= set(found)
+    assert hits(second, POPULAR) == POPULAR
+    assert first.metrics()['evictions_total{reason="lost"}'] > 0
+
+
+def test_a_stopping_node_hands_over_its_values(new_cluster):
+    cluster = full_cache(new_cluster)
+    first, second, _ = cluster.members
+    before = hits(second, KEYS)
+    cluster.start(1)
+    cluster.forget(first)
+    assert first.stop() == 0 and "leave-failed" not in first.log()
+    cluster.await_members()
+    assert len(hits(second, before)) > 0.98 * len(before)
+
+
+def test_turning_witnesses_off_restores_all_copies(new_cluster):
+    cluster = full_cache(new_cluster)
+    first, _, third = cluster.members
+    code, output = cluster.run("config", "set", "witnesses", "off")
+    assert code == 2 and "would delete keys" in output
+    cluster.require("config", "set", "witnesses", "off", "--yes")
+    wait_until("no witness is left", lambda: not any(
+        node.metrics()["witnessed_bytes"] for node in cluster.members))
+    cluster.await_sync()
+    before = hits(first, KEYS)
+    third.kill()
+    assert len(hits(first, before)) > 0.98 * len(before) > 2000
