@@ -50,6 +50,8 @@ package struct SearchScheduler {
     private struct SharingKey: Hashable {
         let query: GrepQuery
         let partitions: PartitionSet
+        /// A scan adopts later snapshots, which must have no unreported witnesses (rule G6).
+        let witnessedPartitions: PartitionSet
         let after: GrepPosition?
         let position: GrepPosition?
         /// The ID of a confirmation, which shares nothing.
@@ -57,6 +59,7 @@ package struct SearchScheduler {
 
         init(_ task: SearchTask) {
             (query, partitions) = (task.query, task.partitions)
+            witnessedPartitions = task.witnessedPartitions
             (after, position) = (task.after, task.position)
             confirmation = task.newerVersions == nil ? nil : task.id
         }

@@ -33,6 +33,7 @@ final class SearchScope {
     private let positions: [GrepPosition]
     /// Whether a record's header gives its rank, so that `contains` can test the positions.
     private let knowsRanks: Bool
+    private let coversWitnesses: Bool
     /// Whether every document in the partitions passes the filters and the positions.
     let isUnfiltered: Bool
     /// Whether that holds for every document with the query's prefix.
@@ -42,16 +43,17 @@ final class SearchScope {
         selector = DocumentSelector(task.query)
         (partitions, time, order) = (task.partitions, task.time, task.query.order)
         positions = [task.position, task.after].compactMap { $0 }
-        knowsRanks = !task.query.sortsByField
+        (knowsRanks, coversWitnesses) = (!task.query.sortsByField, task.query.listsKeys)
         admitsWholePrefix = positions.isEmpty && selector.admitsWholePrefix
         isUnfiltered = positions.isEmpty && selector.admitsAllDocuments
     }
 
     /// Returns whether a record is an unexpired value in a requested partition that passes the
-    /// filters and follows the resume position.
+    /// filters and follows the resume position. Only a listing of keys covers a witness.
     @inline(__always)
     func contains(_ record: RecordView) -> Bool {
         guard !record.isTombstone, partitions.contains(record.partition) else { return false }
+        if record.isWitness, !coversWitnesses { return false }
         if let expiry = record.expiry, expiry <= time { return false }
         return isUnfiltered ? !record.contentType.isHidden : passesFilters(record)
     }

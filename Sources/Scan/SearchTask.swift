@@ -33,6 +33,8 @@ package struct SearchTask: Sendable {
     package var hasCollections = true
     /// The number of partitions that have values in the snapshot. It affects only the speed.
     package var storedPartitions = Partition.count
+    /// The requested partitions that have witnesses in the snapshot.
+    package var witnessedPartitions = PartitionSet()
     /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
     /// retraction.
     package var newerVersions: [NewerVersion]?

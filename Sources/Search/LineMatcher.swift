@@ -727,4 +727,9 @@ extension GrepQuery {
         pattern.isEmpty && options.inverted && !options.wholeWords && output == .keysWithoutMatch
             && !filter.examinesContent
     }
+
+    /// Whether the query selects every document and reads no value, so that a witness is a hit.
+    package var listsKeys: Bool {
+        selectsEveryDocument && !decodesValues && binary == .text && timeField == nil
+    }
 }

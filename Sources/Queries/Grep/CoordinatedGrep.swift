@@ -93,6 +93,8 @@ package final class CoordinatedGrep {
             query.options.searchesAllOwners ? .allOwners : .oneOwner
         fanOut = PartitionFanOut(
             query.consistency == .quorum ? .quorum : owners, fallback: .wait(staleTimeout))
+        // The merge recognises copies only by their keys.
+        if query.order == .key, query.grouping == nil { fanOut.partialCoverage = .allOwners }
         counts = CountTable(seed: hashSeed)
         merger = HitMerger(sources: 0, order: query.order)
         (self.session, self.deadline, self.staleTimeout) = (session, deadline, staleTimeout)
@@ -307,7 +309,7 @@ package final class CoordinatedGrep {
     /// Whether no partition was searched because all replicas were overloaded.
     var wasRejected: Bool {
         fanOut.uncovered.count == query.partitions?.count ?? Partition.count
-            && fanOut.reasons == [.overloaded]
+            && fanOut.reasons == [.overloaded] && entriesTaken == 0
     }
 
     /// Stops the grep at its deadline. The results end where a replica could still have delivered

@@ -95,6 +95,7 @@ extension GrepCoordinator {
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         stream.compiled = compiled
+        stream.fanOut.witnesses.areExpected = replica.store.hasWitnesses && query.needsHolders
         // A budget applies to each node, so a grep that has one must use them all.
         if maxBytes(for: query, context) == nil {
             let stored = replica.store.statistics
@@ -402,6 +403,7 @@ extension GrepCoordinator {
                 skipped.unavailable, of: index, asStale: false, epoch: epoch, ranking)
             stream.fanOut.decline(
                 skipped.stale, of: index, asStale: true, epoch: context.epoch, ranking)
+            stream.fanOut.recordWitnesses(in: skipped.witnessed, of: index, ranking)
         }
         stream.receive(batch, from: index, now: context.now.instant)
         stream.root.deadline.recordProgress()
@@ -609,7 +611,8 @@ extension GrepCoordinator {
 
     /// Whether a grep at ONE should continue at QUORUM instead of retrying a deferred search. Nodes
     /// that keep stalling may never know that they have caught up, but a quorum of them has every
-    /// acknowledged write (rule G5). It scans more, so a grep with a byte limit stays at ONE.
+    /// acknowledged write (rule G5). It also combines owners that all have witnesses (rule G6).
+    /// It scans more, so a grep with a byte limit stays at ONE.
     private func prefersQuorum(
         for deferred: PartitionFanOut.Share, of stream: CoordinatedGrep,
         _ context: NodeContext
@@ -719,7 +722,8 @@ extension LocalReplica {
                 versions.append(retraction)
                 continue
             }
-            let location = reply.state == .value ? record.map(RecordLocation.init(of:)) : nil
+            let isValue = reply.state == .value || reply.state == .witness
+            let location = isValue ? record.map(RecordLocation.init(of:)) : nil
             versions.append(NewerVersion(key: hit.key, version: version, location: location))
         }
         let declined = skipped.partitions
@@ -761,6 +765,13 @@ extension GrepCoordinator {
             skipped.stale.formUnion(incomplete)
             partitions.subtract(incomplete)
         }
+        var witnessed = replica.store.partitionsWithWitnesses
+        witnessed.formIntersection(partitions)
+        // A confirmation compares versions, for which a witness is enough.
+        if message.query.needsHolders, message.unconfirmed == nil, !message.allowsStale {
+            skipped.witnessed = witnessed
+            if message.query.consistency == .one { partitions.subtract(witnessed) }
+        }
         let newer = message.unconfirmed.map {
             replica.newerVersions(than: $0, in: message.query.order, skipped: &skipped, context)
         }
@@ -792,7 +803,7 @@ extension GrepCoordinator {
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
         task.storedPartitions = replica.store.occupiedPartitionCount
-        task.newerVersions = newer
+        (task.newerVersions, task.witnessedPartitions) = (newer, witnessed)
         task.compiled = ownGrep?.compiled.take()
         (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
         context.perform(.search(task))
@@ -947,6 +958,12 @@ extension GrepCoordinator {
             context.timers.add(.localSearch(id), due: end > context.now.instant ? end : retry)
         }
     }
+}
+
+extension GrepQuery {
+    /// Whether a result without the values of witnesses is incomplete (rule G6). A listing at
+    /// QUORUM is, because dumps and the change feed go on to read the values.
+    fileprivate var needsHolders: Bool { consistency == .quorum || !listsKeys }
 }
 
 extension SearchState {

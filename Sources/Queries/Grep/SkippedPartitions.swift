@@ -3,7 +3,7 @@ import GrepvineReplication
 
 /// The requested partitions that a replica declined to search, grouped by reason.
 struct SkippedPartitions: Equatable, WireStruct {
-    static let layout = WireLayout(Self.init, \.unavailable, \.stale, \.missingKeys)
+    static let layout = WireLayout(Self.init, \.unavailable, \.stale, \.missingKeys, \.witnessed)
 
     /// Partitions of which the node is not an established owner, that it is still recovering, or
     /// that were assigned in an epoch with other owners (rule M1).
@@ -14,10 +14,13 @@ struct SkippedPartitions: Equatable, WireStruct {
     /// Keys that the query requires at a minimum version, but of which the replica has no record at
     /// all. If no owner has a record, the key counts as deleted.
     var missingKeys: [GrepvineKey] = []
+    /// Partitions in which the replica has witnesses (rule G6). At QUORUM it skips only those, and
+    /// searches its values.
+    var witnessed = PartitionSet()
 
-    var isEmpty: Bool { unavailable.isEmpty && stale.isEmpty }
+    var isEmpty: Bool { unavailable.isEmpty && stale.isEmpty && witnessed.isEmpty }
 
-    /// All skipped partitions.
+    /// The partitions that are skipped at any consistency level.
     var partitions: PartitionSet {
         var partitions = unavailable
         partitions.formUnion(stale)

@@ -50,7 +50,7 @@ struct FollowerScheduler {
         let id: UInt64
         var end: UInt64 = 0
         var reachesHead = false
-        /// The flushes, and the versions that this node no longer stores, with their content types.
+        /// The flushes, and the versions whose values this node lacks, with their content types.
         var notices: [(entry: Entry, type: GrepvineContentType)] = []
     }
 
@@ -188,12 +188,13 @@ extension FollowerScheduler {
                 if match.isFull { return entry.offset }
                 replica.store.prefetch(prefetches, before: index)
                 let stored = replica.store.find(entry.key, entry.hash)
-                if let stored, stored.version == entry.version {
+                if let stored, stored.version == entry.version, !stored.isWitness {
                     match.add(stored, position: entry.offset, in: replica.store)
                     continue
                 }
-                // A value that an owner has evicted is gone for every grep.
-                guard !context.isOwner(of: entry.hash.partition),
+                // A value that an owner has evicted is gone for every grep. A demoted one is not.
+                guard
+                    stored?.version == entry.version || !context.isOwner(of: entry.hash.partition),
                     journal.isCurrent(entry, stored: stored),
                     entry.expiry.map({ $0 > context.now.wall }) ?? true
                 else { continue }
