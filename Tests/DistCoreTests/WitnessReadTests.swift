@@ -67,6 +67,16 @@ struct WitnessReadTests {
             read.receive(Self.evicted, from: node(1)) == .finish(.evicted(Self.evicted.version)))
     }
 
+    @Test("an eviction below the stable point needs a whole quorum too (E4)")
+    func belowStablePoint() {
+        var read = Self.awaitingHolder()
+        _ = read.receive(.unreachable, from: node(2))
+        let absent = ReplicaReadReply.absent(stablePoint: version(5).clock)
+        #expect(read.receive(absent, from: node(0)) == .wait)
+        #expect(read.receive(Self.witness, from: node(1)) == .send([Self.eviction(1)]))
+        #expect(read.receive(absent, from: node(1)) == .finish(.absent))
+    }
+
     @Test("a read completes the eviction that another has begun (E4)")
     func completesEviction() {
         var read = ReadCoordinator(owners: nodes(3), level: .quorum)

@@ -368,7 +368,7 @@ package struct ReadCoordinator: Sendable {
             isMetBy: voters.count { $0.reply?.isRecovering == false }, rule: "R5",
             "have replied in sync")
         let highestVersion = highestVersion
-        if highestVersion.clock <= stablePoint { return finish(.absent) }
+        if highestVersion.clock <= stablePoint { return recordEviction() ?? finish(.absent) }
         guard let best = newestComplete, best.version >= highestVersion else {
             return fetch(highestVersion)
         }
@@ -423,8 +423,10 @@ package struct ReadCoordinator: Sendable {
         guard let limit = newestWitness?.clock, level != .one || owners.count == 1 else {
             return nil
         }
-        let behind = voters.indices.filter {
-            replicas[$0].countsTowardsQuorum && replicas[$0].holds(olderThan: .upperBound(limit))
+        // A replica reports an eviction below its stable point as absence.
+        let behind = voters.indices.filter { index in
+            guard let reply = replicas[index].reply, !reply.isRecovering else { return false }
+            return reply.version < .upperBound(limit) && reply.stablePoint < limit
         }
         guard validReplies - behind.count < needed else { return nil }
         var requests: [ReplicaRequest] = []
