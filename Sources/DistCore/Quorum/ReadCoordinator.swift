@@ -75,7 +75,7 @@ package struct ReadCoordinator: Sendable {
     /// The newest reply that needs no further fetch: it includes the record, or has no value.
     private var newestComplete: ReplicaReadReply?
     /// The highest version of which a replica has reported a witness.
-    private var newestWitness: GrepvineVersion?
+    package private(set) var newestWitness: GrepvineVersion?
     var replicas: [ReplicaState]
     private var phase = Phase.collecting
 

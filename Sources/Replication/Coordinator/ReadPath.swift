@@ -398,6 +398,13 @@ package struct ReadPath: ~Copyable {
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.emit(.readFinished(read.key, read.purpose, removed))
+        // A feed never returns to a key, so its miss must be final (rule E4).
+        case .feed
+        where !hasValue && failure == nil && read.coordinator.level == .one
+            && read.coordinator.newestWitness != nil:
+            return self.read(
+                read.key, level: .quorum, atLeast: read.coordinator.atLeast, purpose: read.purpose,
+                deadline: read.deadline, context, replica)
         case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict,
             .trackedGet, .feed:
             return context.emit(.readFinished(read.key, read.purpose, outcome))
