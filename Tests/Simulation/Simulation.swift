@@ -108,6 +108,7 @@ extension Simulator {
         if !plan.formsUnderFaults {
             wait(until: "all nodes to join", atMost: 30) { $0.quiescenceBlocker() == nil }
             if plan.hasRecords { records.write() }
+            if plan.hasWitnesses { fillCache() }
             beginFaults()
         }
         beginClients()
@@ -146,6 +147,7 @@ extension Simulator {
         {
             checkPopularKey(readAt: random.oneIn(2) ? .one : .quorum, through: machine)
         }
+        if plan.stopsHolder, violations.isEmpty { checkPlannedStop() }
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
         for machine in machines { checkCompression(on: machine) }
@@ -155,6 +157,7 @@ extension Simulator {
         if plan.machineCount == 1 { count("run on one node") }
         if plan.topologyScript != nil { count("run with topology changes") }
         if plan.splitsCache { count("run with a split cache") }
+        if plan.hasWitnesses { count("run with witnesses") }
         if plan.replicas == 5 { count("run with five replicas") }
         if plan.hasRedisClients { count("run with Redis clients") }
         if plan.flushesDatabases { count("run with FLUSHDB") }

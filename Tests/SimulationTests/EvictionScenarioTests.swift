@@ -49,7 +49,11 @@ struct EvictionScenarioTests {
         arguments: [GrepvineConsistency.one, .quorum], [false, true])
     func popularKey(level: GrepvineConsistency, hasBug: Bool) throws {
         let simulator = try Self.scenario(bug: hasBug ? .unreportedReads : nil).simulator
-        simulator.checkPopularKey(readAt: level, through: simulator.machines[0])
+        // The holder is the first to evict, so it must not be the one that counts the reads.
+        let topology = simulator.machines[0].process?.node.topology
+        let holder = try #require(topology).holder(of: Partition(of: "{popular}"))
+        let reader = simulator.machines[simulator.machines[0].id == holder ? 1 : 0]
+        simulator.checkPopularKey(readAt: level, through: reader)
         #expect(simulator.violations.contains { $0.hasSuffix("(E2)") } == hasBug)
         #expect(simulator.coverage["popular key that outlasted others"] == (hasBug ? nil : 1))
     }

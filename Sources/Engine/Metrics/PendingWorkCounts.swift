@@ -12,6 +12,8 @@ package struct PendingWorkCounts: Hashable, Sendable {
     package var atomicCommands = 0
     /// Partition transfers that are queued or running, and partitions that are yet to be dropped.
     package var pulls = 0
+    /// Witnesses whose values are being sought.
+    package var soughtValues = 0
     /// Anti-entropy exchanges in progress.
     package var exchanges = 0
     /// Partitions in which some owner may be missing writes.

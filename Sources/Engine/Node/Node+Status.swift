@@ -138,6 +138,7 @@ extension Node {
         work.atomicCommands =
             atomicCommands.count + replica.promises.count
         work.pulls = recovery.pendingCount + replica.moves.dropCount
+        work.soughtValues = restorer.pendingCount
         work.exchanges = antiEntropy.inProgressCount
         work.dirtyPartitions = antiEntropy.dirtyCount
         work.tombstoneGCRounds = tombstoneGC.inProgressCount

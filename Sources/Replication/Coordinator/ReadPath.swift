@@ -140,6 +140,9 @@ package struct ReadPath: ~Copyable {
         for request in requests {
             generalPath[id]?.outstanding.append(request)
             if let limit = request.evictionLimit {
+                if context.configuration.plantedBugs.contains(.unrecordedLosses) {
+                    return proceed(id, .finish(.evicted(.upperBound(limit))), context, replica)
+                }
                 let lost = LostValueMessage(key: key, limit: limit)
                 if request.owner == context.id {
                     replica.evict(lost, context)

@@ -149,6 +149,10 @@ public struct NodeConfiguration: Sendable {
         case recoveringVotes
         /// A node does not tell the other owners which keys clients have read (violates E2).
         case unreportedReads
+        /// A read that finds only witnesses misses without evicting them (violates E4).
+        case unrecordedLosses
+        /// A move does not wait until the partition's holder has all values (violates E5).
+        case abandonedValues
         /// An owner runs a search although it lacks a version that the client has seen (violates
         /// G4).
         case staleSearches

@@ -54,7 +54,10 @@ struct DeltaRecovery {
         }
         if let newest { return .write(newest) }
         // The base has expired or was evicted, and the new value shares its fate.
-        let isGone = replies == owners.count || isBaseRemoved && 2 * replies > owners.count
-        return isGone ? .write(.tombstone(target.key, target.version)) : .failed
+        guard replies < owners.count else { return .write(.tombstone(target.key, target.version)) }
+        // A silent owner may have the new value, so the tombstone must not share its version.
+        guard isBaseRemoved, 2 * replies > owners.count, let next = target.version.afterEviction
+        else { return .failed }
+        return .write(.tombstone(target.key, next))
     }
 }

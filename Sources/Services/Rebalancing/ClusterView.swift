@@ -193,7 +193,10 @@ extension ClusterView {
     /// yet to take over (rule E5).
     private func mayHaveOnlyCopies(_ source: NodeID?, of partition: Partition) -> Bool {
         let holder = topology.holder(of: partition)
-        guard let source, reachable.contains(source), reachable.contains(holder) else {
+        invariant(holder != source, rule: "E5", "the holder of \(partition) gives up its replica")
+        guard let source, reachable.contains(source), reachable.contains(holder),
+            !plantedBugs.contains(.abandonedValues)
+        else {
             return false
         }
         return reports[holder]?.witnessed.contains(partition) ?? false

@@ -7,6 +7,13 @@ import GrepvineStorage
 extension Simulator {
     private static let unreadValueSize = 4 << 10
 
+    /// Gives a node a request that no history records, and the time to complete it.
+    func runUnchecked(_ request: Request, at machine: SimulatedMachine) {
+        let id = RequestID(session: SimulatedOperator.session, number: 0)
+        drive(machine.index) { $0.handle(.request(request, id, deadline: nil), at: $1) }
+        run(until: now + Self.second / 100)
+    }
+
     /// Overfills the memory of a healthy cluster with values that are never read, and reads one key
     /// after each write. That key may go only if little else can be evicted.
     func checkPopularKey(readAt level: GrepvineConsistency, through machine: SimulatedMachine) {
@@ -18,11 +25,7 @@ extension Simulator {
         func isHeld(_ key: GrepvineKey) -> Bool {
             owners.allSatisfy { $0.process?.node.store.find(key)?.isTombstone == false }
         }
-        func submit(_ request: Request) {
-            let id = RequestID(session: SimulatedOperator.session, number: 0)
-            drive(machine.index) { $0.handle(.request(request, id, deadline: nil), at: $1) }
-            run(until: now + Self.second / 100)
-        }
+        func submit(_ request: Request) { runUnchecked(request, at: machine) }
         func write(_ key: GrepvineKey) {
             submit(.set(key, value: value, .bytes, .after(.seconds(3600)), .quorum))
         }

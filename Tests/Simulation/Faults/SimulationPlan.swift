@@ -136,6 +136,16 @@ package struct SimulationPlan: Sendable {
     package private(set) var restartsFullNode = false
     /// Whether the policy is `s3fifo`.
     package var isCache: Bool { evictingMemory != nil && !evictsOnlyExpiring }
+    /// Whether the members are disposable, so that full ones may keep witnesses.
+    var isDisposable: Bool { isCache && !isPersistent }
+    /// Whether the keys exceed the memory of disposable members, and many have only one copy.
+    package private(set) var hasWitnesses = false
+    /// The length from which values are demoted; nil for the default.
+    private var minWitnessLength: Int?
+    /// The cluster setting `witnesses`.
+    private var usesWitnesses = true
+    /// Whether the run ends with the planned stop of a holder.
+    private(set) var stopsHolder = false
     /// The small memory limit in bytes, of whichever kind.
     package var memoryLimit: Int? { evictingMemory ?? spillingMemory ?? fullMemory }
 
@@ -163,6 +173,7 @@ package struct SimulationPlan: Sendable {
         addClockRewinds(seed: seed)
         addVolatileEviction(seed: seed)
         addDisposableMembers(seed: seed)
+        addWitnesses(seed: seed)
         hasEncodedValues = seed % 5 == 2 && memoryLimit == nil
         hasRandomSlices = true
         addStalledClients(seed: seed)
@@ -246,6 +257,17 @@ package struct SimulationPlan: Sendable {
         guard script.scenario == .damagedCache else { return }
         // A third failure would take the council's majority.
         faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
+    }
+
+    /// Gives most disposable caches more keys than they have room for. The others keep all copies.
+    private mutating func addWitnesses(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 37 << 56)
+        guard isDisposable, machineCount > 1 else { return }
+        usesWitnesses = !random.oneIn(8)
+        guard usesWitnesses else { return }
+        (hasWitnesses, stopsHolder) = (true, random.oneIn(4))
+        coldKeys = Int.random(in: 72...160, using: &random)
+        minWitnessLength = random.oneIn(4) ? nil : 16
     }
 
     /// Replaces the operator by a `ShiftingPartition`. The followers' checker is left out, because
@@ -467,6 +489,8 @@ package struct SimulationPlan: Sendable {
             configuration.limits.maxClientMemory = clientMemory
             configuration.limits.largeReservationSize = 16
         }
+        configuration.limits.usesWitnesses = usesWitnesses
+        configuration.limits.minWitnessLength = minWitnessLength
         configuration.limits.valueCompression = .off
         configuration.limits.minCompressionBytes = 2 << 10
         configuration.limits.allowsFastPath = allowsFastPath

@@ -344,7 +344,7 @@ extension FollowerWorkload {
         let delivered = followers.flatMap(\.copy.states.keys)
         for key in Set(simulator.workloadKeys + simulator.busyKeys + delivered).sorted() {
             let state = process.node.store.find(key).map {
-                "\($0.isTombstone ? "tombstone" : "value") \($0.version)"
+                "\($0.isTombstone ? "tombstone" : $0.isWitness ? "witness" : "value") \($0.version)"
             }
             guard state != process.loggedStates[key] else { continue }
             process.loggedStates[key] = state
@@ -485,7 +485,9 @@ extension FollowerWorkload {
         for process in simulator.machinesInService.compactMap(\.process) {
             for partition in Partition.all where process.node.store.keys(in: partition) > 0 {
                 _ = process.node.store.scan(in: partition) { view in
-                    guard !view.isTombstone, !view.contentType.isHidden else { return true }
+                    guard !view.isTombstone, !view.isWitness, !view.contentType.isHidden else {
+                        return true
+                    }
                     let record = simulator.original(of: view, in: process)
                     if record.version > states[record.key]?.stored?.version ?? .zero {
                         states[record.key] = FinalKeyState(stored: record, isSpilled: view.isStub)

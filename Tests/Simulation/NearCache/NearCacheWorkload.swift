@@ -292,7 +292,10 @@ extension NearCacheWorkload {
         body()
         for (client, keys) in zip(clients, cached) {
             let name = "the near cache of c\(client.client)"
-            let lost = checkHits(of: client).filter(keys.contains)
+            // Reads can make a full node restore a value, and evict another for it.
+            let lost = checkHits(of: client).filter { key in
+                keys.contains(key) && !(simulator.plan.isDisposable && simulator.mayBeEvicted(key))
+            }
             if !lost.isEmpty {
                 simulator.violations.append("\(name) lost the unchanged keys \(lost)")
             }

@@ -32,6 +32,8 @@ final class SimulatedMachine {
     /// `backlog`.
     var isPaused = false
     var backlog: [SimulatedEvent] = []
+    /// When a frame from each other machine was last received, in nanoseconds.
+    var lastFrameTimes: [Int: Int64] = [:]
 
     init(
         index: Int, configuration: NodeConfiguration, id: NodeID, hasDisk: Bool, skew: Duration
@@ -97,6 +99,8 @@ final class SimulatedProcess {
     var isVoter = false
     /// Whether the process exits once its pending effects are performed.
     var isStopping = false
+    /// The number of witnesses that the store had after the last event.
+    var witnessCount = 0
     /// The state of each key that the trace has last shown.
     var loggedStates: [GrepvineKey: String] = [:]
 

@@ -284,6 +284,7 @@ extension Simulator {
             sendRedisOutput(process)
         }
         collectSpans(of: process)
+        countWitnesses(of: process)
         followers.logStoredVersions(of: machine, process)
         sendFrames(of: process)
         guard !process.isStopping else { return crash(machine.index) }
@@ -772,9 +773,12 @@ extension Simulator {
 
     func receive(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
         trace.fold(frames: bytes)
+        let (caller, callee) = (connection.caller.machine, connection.callee.machine)
         if toCallee {
+            machines[callee].lastFrameTimes[caller] = now
             receiveAtCallee(bytes, connection)
         } else {
+            machines[caller].lastFrameTimes[callee] = now
             receiveAtCaller(bytes, connection)
         }
     }

@@ -12,6 +12,9 @@ struct RedisOperation {
         case remove(collection: Int, Int)
         case read(collection: Int, Int)
         case flush
+        /// The write of a cold string, and a read of some, each with its `StaleStringChecker.floor`.
+        case setString(Int, call: Int)
+        case getStrings([(key: Int, floor: Int)])
         /// The write of a key in a numbered database, a read of it, and a flush of such a database.
         case create(key: Int)
         case find(key: Int, time: Int, flush: Int?)
@@ -53,6 +56,8 @@ struct RedisWorkload {
     var collections: [RedisCollection]
     var usesDatabases: Bool
     var databases = DatabaseFlushChecker()
+    /// The history of the cold strings; nil in a run without witnesses.
+    private var strings: StaleStringChecker?
     /// Logical time of the registers, advanced by every invocation and completion.
     private var eventIndex = 0
 
@@ -63,6 +68,7 @@ struct RedisWorkload {
         // With more members, each holds a smaller part of the ballast.
         ballastRows = 0..<(plan.topologyScript == nil ? 8 : 32)
         evictsBallast = plan.evictsBallast
+        strings = plan.hasWitnesses ? StaleStringChecker() : nil
         (changesExpiries, usesDatabases) = (plan.changesExpiries, plan.flushesDatabases)
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
@@ -84,6 +90,7 @@ struct RedisWorkload {
         if fillsMemory, random.oneIn(5) { return ballast(&random) }
         if changesExpiries, random.oneIn(5) { return changeExpiry(&random) }
         if usesDatabases, random.oneIn(4) { return useDatabase(&random) }
+        if strings != nil, random.oneIn(3) { return [useStrings(&random)] }
         var previousCalls: [Int: Int] = [:]
         return (0..<(random.oneIn(4) ? 4 : 1)).map { _ in
             guard random.oneIn(2) else {
@@ -228,6 +235,30 @@ extension RedisWorkload {
     }
 }
 
+/// Cold strings, which are read too rarely to be popular, so that commands meet their witnesses.
+extension RedisWorkload {
+    private static func stringKey(_ number: Int) -> String { "\(prefix)string:\(number)" }
+
+    private mutating func useStrings(_ random: inout SeededGenerator) -> RedisOperation {
+        let numbers = (0..<2).map { _ in Int.random(in: 0..<32, using: &random) }
+        let keys = numbers.map(Self.stringKey)
+        switch Int.random(in: 0..<8, using: &random) {
+        case 0..<3:
+            let call = tick()
+            strings?.beginWrite(call, of: numbers[0])
+            let padding = String(repeating: ".", count: Int.random(in: 0..<3000, using: &random))
+            return RedisOperation(
+                ["SET", keys[0], "#\(call) \(padding)"], .setString(numbers[0], call: call))
+        case 3: return RedisOperation(["APPEND", keys[0], "."])
+        case 4: return RedisOperation(multi: keys.map { ["APPEND", $0, "."] }, .other)
+        case let choice:
+            let read = numbers.prefix(choice == 5 ? 2 : 1)
+            let floors = read.map { (key: $0, floor: strings?.floor(of: $0) ?? 0) }
+            return Self.read(read.map { ["GET", Self.stringKey($0)] }, .getStrings(floors))
+        }
+    }
+}
+
 /// Writes to numbered databases, and FLUSHDB. Database 0 has the keys of the other workloads, whose
 /// checks show if a flush removes them.
 extension RedisWorkload {
@@ -325,6 +356,16 @@ extension RedisWorkload {
         case .read(let index, let number):
             collections[index].history.endRead(number, found: reply.numbers)
         case .flush: for index in collections.indices { collections[index].history.endFlush() }
+        case .setString(let key, let call):
+            let now = tick()
+            strings?.acknowledgeWrite(call, of: key, at: now)
+        case .getStrings(let reads):
+            for (read, value) in zip(reads, reply.elements ?? [reply]) {
+                guard let writer = value.numbers.first,
+                    let fault = strings?.fault(ofReading: writer, of: read.key, floor: read.floor)
+                else { continue }
+                return "\(Self.stringKey(read.key)) \(fault)"
+            }
         case .create(let key): databases.acknowledgeWrite(of: key, at: tick())
         case .find(let key, let time, let flush):
             databases.checkRead(of: key, exists: reply != .null, invokedAt: time, after: flush)
@@ -341,7 +382,7 @@ extension RedisWorkload {
             collections[index].history.endAdd(elements, wasApplied: false)
         case .remove(let index, let number):
             collections[index].history.endRemoval(number, found: [])
-        case .read, .flush, .create, .find, .flushDatabase, .other: break
+        case .read, .flush, .setString, .getStrings, .create, .find, .flushDatabase, .other: break
         }
     }
 

@@ -46,6 +46,8 @@ struct ClientCall {
         let reads: [GrepvineKey: Int]
         /// The state against which a grep at QUORUM is checked.
         var quorumStart: QuorumGrepChecker.Start?
+        /// The copies of the workload's keys when the grep was sent to a disposable cache.
+        var copies: [GrepvineKey: StoredCopies] = [:]
         /// The model's result, if the grep is about the `SimulatedRecord`s.
         var expectedRows: [String]?
         var hits: [GrepHit] = []
@@ -69,6 +71,8 @@ struct ClientCall {
     var timestampFloor: HybridTimestamp?
     /// The write as it was before a fallback made it reuse the version of such an attempt.
     var unpinnedRequest: Request?
+    /// The copies of the key when a node received this read, if some of them were witnesses.
+    var witnessed: StoredCopies?
     var isOver = false
 
     var request: Request? { if case .request(let request) = payload { request } else { nil } }
@@ -107,6 +111,10 @@ struct KeyValueWorkload {
     mutating func next(
         at wall: GrepvineTime, _ random: inout SeededGenerator
     ) -> HistoryChecker.Operation {
+        // One cold key after another becomes popular, so that its witnesses get the value back.
+        if plan.hasWitnesses, random.oneIn(6) {
+            return .init(.get, key("cold", Int(wall.milliseconds / 1000) % plan.coldKeys), .quorum)
+        }
         let key = key(&random)
         return restrictToRegister(next(for: key, at: wall, &random))
     }
@@ -176,7 +184,7 @@ struct KeyValueWorkload {
     }
 
     /// Returns a unique value of two lines. Limited memory and compression add a long third line.
-    private mutating func value(
+    mutating func value(
         for key: GrepvineKey, at wall: GrepvineTime, _ random: inout SeededGenerator
     ) -> [UInt8] {
         written += 1

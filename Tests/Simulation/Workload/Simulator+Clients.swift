@@ -85,6 +85,9 @@ extension Simulator {
         log { "c\(client) \(calls.count) grep \(query.pattern) at n\(machine.index)" }
         var grep = ClientCall.Grep(query: query, reads: reads, expectedRows: rows)
         if rows == nil { grep.quorumStart = quorumStart(of: query) }
+        for key in workloadKeys where plan.isDisposable {
+            grep.copies[key] = copies(of: key, seenBy: machine)
+        }
         send(.grep(query), .grep(grep), of: client, at: machine)
     }
 
@@ -170,6 +173,11 @@ extension Simulator {
     func receive(request number: Int, at machine: Int) {
         let call = calls[number]
         guard !call.isOver else { return }
+        if plan.isDisposable, case .get(let key, let level, _)? = call.request, level != .one,
+            let copies = copies(of: key, seenBy: machines[machine]), !copies.witnesses.isEmpty
+        {
+            calls[number].witnessed = copies
+        }
         let id = RequestID(session: clients[call.client].session, number: UInt64(number))
         drive(machine, boot: call.boot) { node, moment in
             if let floor = call.timestampFloor, !node.context.observe(floor.rawValue) {
@@ -194,6 +202,7 @@ extension Simulator {
         {
             checkAcks(receipt, of: key, calls[number], number)
         }
+        if case .entry(nil) = response { checkMissOfWitness(number) }
         recordAcknowledgement(response, ofCall: number)
         queue.add(.response(number, response), at: now + clientLatency())
     }
@@ -325,6 +334,7 @@ extension Simulator {
             checkReads(grep, summary)
             records.check(grep, summary, number)
             checkQuorumGrep(grep, summary, number)
+            checkStoredMatches(grep, summary, number)
             return finish(number)
         }
         calls[number].payload = .request(.grepNext(stream: batch.stream))
