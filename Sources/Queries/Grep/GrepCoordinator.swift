@@ -801,6 +801,11 @@ extension GrepCoordinator {
             position: message.position, time: context.now.wall, snapshot: replica.store.snapshot(),
             timeout: budget, maxBytes: maxBytes(for: query, context),
             maxBatchDocuments: context.limits.searchBatchSize)
+        costlyInvariant(
+            !message.query.needsHolders || message.unconfirmed != nil || message.allowsStale
+                || task.partitions.elements.allSatisfy {
+                    skipped.witnessed.contains($0) || !replica.store.hasWitnesses(in: $0)
+                }, rule: "G6", "a search does not report a partition in which it skips witnesses")
         task.hasCollections = replica.store.collections.count > 0
         task.storedPartitions = replica.store.occupiedPartitionCount
         (task.newerVersions, task.witnessedPartitions) = (newer, witnessed)
