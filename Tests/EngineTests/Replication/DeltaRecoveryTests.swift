@@ -18,6 +18,9 @@ struct DeltaRecoveryTests {
     private static let (older, base, target) = (record(1), record(2), record(5, "another job\n"))
     private static let (between, newer) = (record(3, "x"), record(8, "y"))
     private static let gone = DeltaRecovery.Result.write(.tombstone("jobs", version(5)))
+    /// The tombstone that also supersedes the result on an owner that is down.
+    private static let superseded = DeltaRecovery.Result.write(
+        .tombstone("jobs", version(5).afterEviction ?? .zero))
     private static let down = ReadCoordinator.Outcome.failed(
         QuorumFailure(
             code: .unavailable, level: .one, reached: 0, needed: 1, owners: 1, missing: [],
@@ -53,8 +56,8 @@ struct DeltaRecoveryTests {
         ([.absent, .absent, down], .failed),
         ([.evicted(version(2)), down, down], .failed),
         ([.value(record(2, "damaged")), .absent, .absent], .failed),
-        ([.evicted(version(2)), .value(older), down], gone),
-        ([.expired(version(2)), .expired(version(2)), down], gone),
+        ([.evicted(version(2)), .value(older), down], superseded),
+        ([.expired(version(2)), .expired(version(2)), down], superseded),
         ([.absent, .absent, .value(older)], gone),
     ]
 
