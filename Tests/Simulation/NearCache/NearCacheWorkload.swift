@@ -289,12 +289,17 @@ extension NearCacheWorkload {
                 "the near cache of c\(client.client) lacks \(missed) after the faults")
         }
         let cached = clients.map(lastingKeys)
+        // Reads can make a full node restore a value, and evict another for it.
+        let evictable = clients.map { client in
+            simulator.workloadKeys.filter { key in
+                simulator.plan.isDisposable && client.lookup(key, at: instant)??.version != nil
+            }
+        }
         body()
-        for (client, keys) in zip(clients, cached) {
+        for (client, (keys, evictable)) in zip(clients, zip(cached, evictable)) {
             let name = "the near cache of c\(client.client)"
-            // Reads can make a full node restore a value, and evict another for it.
             let lost = checkHits(of: client).filter { key in
-                keys.contains(key) && !(simulator.plan.isDisposable && simulator.mayBeEvicted(key))
+                keys.contains(key) && !(evictable.contains(key) && simulator.mayBeEvicted(key))
             }
             if !lost.isEmpty {
                 simulator.violations.append("\(name) lost the unchanged keys \(lost)")
