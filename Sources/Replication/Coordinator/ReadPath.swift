@@ -401,6 +401,10 @@ package struct ReadPath: ~Copyable {
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.emit(.readFinished(read.key, read.purpose, removed))
+        // An owner reports the eviction of an old base as absence.
+        case .deltaBase where outcome == .absent:
+            let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
+            return context.emit(.readFinished(read.key, read.purpose, removed))
         // A feed never returns to a key, so its miss must be final (rule E4).
         case .feed
         where !hasValue && failure == nil && read.coordinator.level == .one

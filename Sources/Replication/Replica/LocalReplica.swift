@@ -512,7 +512,9 @@ extension LocalReplica {
 
     /// Stores another owner's value in place of its witness. Returns false if there is no room.
     func restore(_ value: RecordView, _ context: NodeContext) -> Bool {
-        guard store.restore(value, hash: store.hash(of: value)) else { return false }
+        let hash = store.hash(of: value)
+        guard store.witness(of: value.key, hash)?.version == value.version else { return true }
+        guard store.restore(value, hash: hash) else { return false }
         context.metrics.restoredValues += 1
         return true
     }

@@ -51,7 +51,7 @@ struct WitnessTests {
         }
     }
 
-    @Test("a read through a witness takes one batched request to the holder")
+    @Test("a read through a witness takes one batched request to the holder (E3)")
     func fastPath() {
         let (reply, frames) = makeCluster().call([["GET", "k"]])
         #expect(reply == Self.hit)

@@ -8,9 +8,11 @@ struct AppendedFieldTests {
     ///
     /// - Parameter fields: The array is first filled up to this length with nil.
     private func extended(_ message: [UInt8], at offset: Int = 0, fields: Int = 0) -> [UInt8] {
-        if message[offset] & 0xf0 == 0x80 {
+        if message[offset] & 0xf0 == 0x80 || message[offset] == 0xde {
+            let (size, count) =
+                message[offset] == 0xde ? (3, message[offset + 2]) : (1, message[offset] - 0x80)
             var bytes = message
-            bytes.replaceSubrange(offset...offset, with: [0xde, 0, message[offset] - 0x80 + 1])
+            bytes.replaceSubrange(offset..<offset + size, with: [0xde, 0, count + 1])
             return bytes + [0xa1, 0x78, 0x92, 0x01, 0x90]
         }
         let isLong = message[offset] == 0xdc
