@@ -2614,8 +2614,8 @@ extension RecordStore {
         found.removeAll(keepingCapacity: true)
     }
 
-    /// Points the key index at a record. Returns false if the key already has the same or a newer
-    /// version.
+    /// Points the key index at a record. Returns false if the key already has a newer version, or
+    /// the same one, unless that is a witness.
     private mutating func index(
         _ record: RecordView, _ hash: KeyHash, at address: RecordAddress
     ) -> Bool {
@@ -2625,8 +2625,13 @@ extension RecordStore {
             return true
         }
         let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
-        guard stored.version < record.version else { return false }
-        addToCounters(RecordWriter.Source(record), replacing: stored)
+        if stored.version < record.version {
+            addToCounters(RecordWriter.Source(record), replacing: stored)
+        } else {
+            guard stored.version == record.version, stored.isWitness else { return false }
+            removeFromCounters(stored, Int(stored.partition.number))
+            counters.add(RecordWriter.Source(record))
+        }
         replace(slot, stored, by: addressToIndex(of: record, at: address))
         return true
     }

@@ -59,6 +59,34 @@ struct PersistenceTests {
         log.write(&store)
     }
 
+    @Test("a value that has replaced its witness survives a restart without a checkpoint (E3)")
+    func restoredValue() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        let record = Record(
+            key: "k", version: GrepvineVersion(clock: HybridTimestamp(rawValue: 1), origin: 2),
+            value: Array(repeating: 7, count: 600))
+        let hash = store.hash(of: record.key)
+        record.encoded().withUnsafeBytes { bytes in
+            let value = RecordView(start: bytes.baseAddress!)
+            var witness: [UInt8] = []
+            _ = store.appendWitness(of: value, to: &witness)
+            let outcome = witness.withUnsafeBytes {
+                store.merge(RecordView(start: $0.baseAddress!), hash: hash, isCopy: true)
+            }
+            let isRestored = store.restore(value, hash: hash)
+            #expect(outcome == .accepted && isRestored)
+        }
+        log.write(&store)
+        var next = Self.store(InMemorySegmentLog())
+        _ = Self.adopt(log, into: &next)
+        let statistics = next.statistics
+        #expect(statistics.witnesses == 0 && statistics.liveKeys == 1)
+        let found = next.find(record.key).flatMap { $0.isWitness ? nil : $0.record }
+        #expect(found == record)
+        #expect(next.digest(of: hash.partition) == store.digest(of: hash.partition))
+    }
+
     @Test("a restored store has the newest record of each key and the same counts and digests")
     func survives() {
         let log = InMemorySegmentLog()
