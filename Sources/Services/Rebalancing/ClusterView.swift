@@ -199,7 +199,11 @@ extension ClusterView {
         else {
             return false
         }
-        return reports[holder]?.witnessed.contains(partition) ?? false
+        // The holder may have demoted values until it learned of the plan.
+        guard let report = reports[holder], report.epoch >= topology.plan?.epoch ?? 0 else {
+            return true
+        }
+        return report.witnessed.contains(partition)
     }
 
     /// Whether enough nodes are up for a joint quorum and for the catch-up.
