@@ -13,6 +13,8 @@ package struct ValueRestorer {
         let version: GrepvineVersion
         /// The owners that have yet to be asked.
         var owners: [NodeID]
+        /// The epoch in which `owners` was listed. In a later one, the value may have moved.
+        let epoch: UInt64
         /// Whether an owner could not be asked, so that the value may still exist.
         var hasSkippedOwner = false
     }
@@ -116,7 +118,8 @@ package struct ValueRestorer {
     ) {
         guard let topology = context.topology, soughtKeys.insert(key).inserted else { return }
         let owners = topology.owners(of: Partition(of: key)).filter { $0 != context.id }
-        askNextOwner(Search(key: key, version: version, owners: owners), context, replica)
+        let search = Search(key: key, version: version, owners: owners, epoch: context.epoch)
+        askNextOwner(search, context, replica)
     }
 
     private mutating func askNextOwner(
@@ -131,7 +134,8 @@ package struct ValueRestorer {
             search.hasSkippedOwner = true
         }
         soughtKeys.remove(search.key)
-        if !search.hasSkippedOwner { replica.evictWitness(search.key, search.version, context) }
+        guard !search.hasSkippedOwner, search.epoch == context.epoch else { return }
+        replica.evictWitness(search.key, search.version, context)
     }
 
     private mutating func sendRequest(

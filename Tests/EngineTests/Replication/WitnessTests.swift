@@ -119,6 +119,20 @@ struct WitnessTests {
         #expect(cluster.value(of: "k", at: 1) == Self.value)
     }
 
+    @Test("a search that outlasts its topology evicts nothing, because the value may have moved")
+    func changedTopology() throws {
+        let cluster = makeCluster(witnesses: [0, 1, 2])
+        let holder = cluster.nodes[1].node
+        cluster.delayed = (1, 2)
+        cluster.run(for: .milliseconds(500))
+        #expect(holder.restorer.pendingCount == 1)
+        let next = TopologyDraft(try #require(holder.context.topology)).build()
+        for test in cluster.nodes { test.node.context.route(by: next) }
+        cluster.delayed = nil
+        _ = cluster.exchange()
+        #expect(holder.restorer.pendingCount == 0 && witnesses(in: cluster) == [0, 1, 2])
+    }
+
     @Test("a holder evicts a value that no owner has, but not while one cannot be asked")
     func lostEverywhere() {
         let cluster = makeCluster(witnesses: [0, 1, 2])
