@@ -19,7 +19,8 @@ package struct EntryReader {
         throws(CommandError)
     {
         pages = try KeyPager(
-            values, fromAllOwners: atQuorum, consistency: atQuorum ? .quorum : .one)
+            values, fromAllOwners: atQuorum, needsValues: true,
+            consistency: atQuorum ? .quorum : .one)
         level = atQuorum ? .quorum : .one
         self.maxBatchSize = maxBatchSize
     }

@@ -30,12 +30,18 @@ extension GrepvineKey {
 }
 
 extension KeyPager {
-    /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
+    /// - Parameters:
+    ///   - fromAllOwners: Whether to include keys that only some owners have received.
+    ///   - needsValues: Whether a partition is missing while the holder of its values is (rule G6).
     init(
-        _ values: ResolvedSettings, fromAllOwners: Bool = false,
+        _ values: ResolvedSettings, fromAllOwners: Bool = false, needsValues: Bool = false,
         consistency: GrepQuery.Consistency = .one, contentType: GrepvineContentType? = nil
     ) throws(CommandError) {
         var query = GrepQuery.listingKeys()
+        // At ONE a witness can answer a listing, but not a search of key names.
+        if needsValues, consistency == .one {
+            (query.target, query.options.inverted, query.output) = (.keys, false, .keys)
+        }
         query.consistency = consistency
         query.filter.contentType = contentType
         query.options.searchesAllOwners = fromAllOwners

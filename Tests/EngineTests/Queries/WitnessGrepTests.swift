@@ -120,6 +120,23 @@ struct WitnessGrepTests {
         #expect(result.keys == ["{a}1"] && result.isComplete == (level == .one))
     }
 
+    @Test("the search of all key names by which `keys --long` lists is partial without the holder")
+    func keyNames() {
+        store("{a}1", on: [1], witnesses: [0, 2])
+        store("{a}2", on: [0, 1, 2], witnesses: [])
+        func list() -> QuorumGrepCluster.Result {
+            test.grep {
+                $0 = GrepQuery("")
+                ($0.target, $0.output, $0.consistency) = (.keys, .keys, .one)
+            }
+        }
+        let whole = list()
+        #expect(whole.isComplete && whole.keys == ["{a}1", "{a}2"])
+        disconnect(1)
+        let partial = list()
+        #expect(!partial.isComplete && partial.keys == ["{a}2"])
+    }
+
     @Test("a newer witness withdraws a stale hit (G5)")
     func newerWitness() {
         test.store("{a}1", "old needle", 1, on: [1])
