@@ -9,17 +9,21 @@ struct DemotionScan {
     private(set) var isEnabled = false
     /// The segment being scanned; number 0 for none. The serial detects reuse of the number.
     private var current: (number: Int, serial: UInt64) = (0, 0)
+    /// The store's next serial number when no segment was due. None is until another is opened.
+    private var exhaustedAt: UInt64 = 0
 
     /// Replaces the partitions. Returns whether any is new, so that all segments are due again.
     mutating func enable(in new: PartitionSet) -> Bool {
         var added = new
         added.subtract(partitions)
         (partitions, isEnabled) = (new, !new.isEmpty)
+        if !added.isEmpty { exhaustedAt = 0 }
         return !added.isEmpty
     }
 
     /// Returns the number of the segment with which to continue; nil if all have been scanned.
     mutating func nextSegment(in segments: borrowing SegmentTable) -> Int? {
+        guard exhaustedAt != segments.nextSerial else { return nil }
         let number = segments.number(current.number, ifSerialIs: current.serial)
         if segments.states[number].awaitsDemotion { return number }
         var oldest: (number: Int, position: UInt64) = (0, .max)
@@ -29,6 +33,7 @@ struct DemotionScan {
             if position < oldest.position { oldest = (number, position) }
         }
         current = (oldest.number, segments.states[oldest.number].serial)
+        if oldest.number == 0 { exhaustedAt = segments.nextSerial }
         return oldest.number == 0 ? nil : oldest.number
     }
 }
