@@ -35,8 +35,8 @@ package struct ValueRestorer {
 
     /// The number of searches above which a pass waits. Popular keys may add as many again.
     private static let maxSearches = 2048
-    /// The records that one step of a pass lists at most.
-    private static let recordsPerStep = 2048
+    /// The records that one step of a pass lists at most. A witness counts as several.
+    private static let (recordsPerStep, recordsPerWitness) = (32_768, 16)
     /// The size in bytes at which a request's keys end, and a reply's records.
     private static let requestBytes = 8 << 10
     private static let replyBytes = 256 << 10
@@ -102,7 +102,7 @@ package struct ValueRestorer {
                 if record.isWitness {
                     found.append((GrepvineKey(Array(record.key)), record.version))
                 }
-                budget -= 1
+                budget -= record.isWitness ? Self.recordsPerWitness : 1
                 return budget > 0
             }
             pass.cursor = cursor ?? 0
@@ -134,8 +134,12 @@ package struct ValueRestorer {
             search.hasSkippedOwner = true
         }
         soughtKeys.remove(search.key)
-        guard !search.hasSkippedOwner, search.epoch == context.epoch else { return }
-        replica.evictWitness(search.key, search.version, context)
+        if search.hasSkippedOwner {
+            // The next pass would find the same witnesses, and the other owners still without them.
+            nextPassAt = context.now.instant + context.timeouts.operation
+        } else if search.epoch == context.epoch {
+            replica.evictWitness(search.key, search.version, context)
+        }
     }
 
     private mutating func sendRequest(
