@@ -1560,7 +1560,10 @@ extension RecordStore {
         }
         guard !value.isTombstone, !value.isWitness else { return true }
         if mayLackRoom(for: value.size) {
-            makeRoom(toWrite: value.size, isTransfer: false) { witness(in: $0)?.footprint }
+            // A new holder receives values in bulk, and must compress them instead of evicting.
+            makeRoom(toWrite: value.size, isTransfer: !isPopular(value.key, hash)) {
+                witness(in: $0)?.footprint
+            }
         }
         guard let stored = witness(in: self),
             let slot = index.slot(of: value.key, hash, segments.bases)
@@ -1603,6 +1606,9 @@ extension RecordStore {
         let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
         var group = group(in: number, from: start)
         segments.didDemote(in: number, upTo: group.end)
+        if !segments.states[number].awaitsDemotion {
+            (compressor.searchedAt, compressor.exhaustedAt) = (0, 0)
+        }
         for position in 0..<group.count {
             let (address, hash) = group[position]
             let record = segments.bases.record(address)
