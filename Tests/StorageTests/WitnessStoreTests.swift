@@ -97,6 +97,18 @@ struct WitnessStoreTests {
         #expect(store.isConsistent(Partition(of: record.key)))
     }
 
+    @Test("a new holder compresses the values that it restores, and evicts no key for them")
+    func restoringInBulk() {
+        let store = TestStore(
+            memoryLimit: Self.limit, evicts: true, pageLines: 32, compression: .whenScarce)
+        store.store.allowDemotion(in: PartitionSet(Partition.all))
+        for number in 0..<3000 { store.merge(Self.record(number)) }
+        #expect(store.statistics.witnessedBytes > Self.limit)
+        store.store.allowDemotion(in: PartitionSet())
+        for number in 0..<3000 { #expect(Self.restore(Self.record(number), in: store)) }
+        #expect(store.statistics.witnesses == 0 && store.liveKeys == 3000)
+    }
+
     @Test("a witness is valid only as a copy, and does not replace its value")
     func copies() throws {
         let (source, receiver, record) = (Self.store(), Self.store(), Self.record(0))
