@@ -50,7 +50,8 @@ struct LazyReadCoordinator {
     /// Records that the owner at `index` cannot reply.
     mutating func disconnect(at index: Int) -> Step {
         createCoordinator()
-        return step(for: general[0].receive(.unreachable, from: owners[index]))
+        let next = general[0].receive(.unreachable, from: owners[index])
+        return step(for: next)
     }
 
     /// Returns a request to one more owner, or nil if all were asked (rule R3).
@@ -75,7 +76,9 @@ struct LazyReadCoordinator {
     private mutating func decide(_ reply: ReplicaReadReply, at index: Int) -> Step {
         createCoordinator()
         guard general[0].clientMayCount(reply) else { return .fallBack }
-        return step(for: general[0].receive(reply, from: owners[index]))
+        // In one expression, `step` would get a copy of `self` from before the reply.
+        let next = general[0].receive(reply, from: owners[index])
+        return step(for: next)
     }
 
     @inline(never)
