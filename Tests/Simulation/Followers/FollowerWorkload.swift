@@ -305,10 +305,11 @@ extension FollowerWorkload {
         let lacking = follower.machinesWithoutHistory.union(follower.unprovenMachines)
             .union(reset.map(\.index))
         // A journal covers only the last time that its node has owned a partition, and a last
-        // witness cannot hand a partition over alone. After an abort, both can happen.
+        // witness cannot hand a partition over alone. Both can happen if an abort or a leave
+        // interrupts a plan.
         let causes = [simulator.plan.topologyScript?.mayReturnPartitions == true, !lacking.isEmpty]
         let steps = simulator.plan.topologyScript?.steps ?? []
-        let maxCauses = steps.contains { $0.abortPercent != nil } ? 2 : 1
+        let maxCauses = steps.contains { $0.abortPercent != nil || $0 == .replace } ? 2 : 1
         let lostByMoves = min(steps.count, maxCauses, causes.count { $0 })
         let isPossible =
             switch gap.reason {
