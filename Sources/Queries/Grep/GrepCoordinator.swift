@@ -966,9 +966,11 @@ extension GrepCoordinator {
 }
 
 extension GrepQuery {
-    /// Whether a result without the values of witnesses is incomplete (rule G6). A listing at
-    /// QUORUM is, because dumps and the change feed go on to read the values.
-    fileprivate var needsHolders: Bool { consistency == .quorum || !listsKeys }
+    /// Whether a result without the values of witnesses is incomplete (rule G6). A listing is only
+    /// if it asks all owners at QUORUM, as a dump does before it reads the values.
+    fileprivate var needsHolders: Bool {
+        !listsKeys || consistency == .quorum && options.searchesAllOwners
+    }
 }
 
 extension SearchState {

@@ -109,15 +109,18 @@ struct WitnessGrepTests {
         #expect(result.summary?.reasons == [.unreachable])
     }
 
-    @Test("a listing has the keys of witnesses, and needs the holder at QUORUM", arguments: levels)
-    func listing(level: GrepQuery.Consistency) {
+    @Test(
+        "a listing has the keys of witnesses, and only that of a dump needs the holder",
+        arguments: levels, [false, true])
+    func listing(level: GrepQuery.Consistency, asksAllOwners: Bool) {
         store("{a}1", on: [1], witnesses: [0, 2])
         disconnect(1)
         let result = test.grep {
             $0 = .listingKeys()
-            $0.consistency = level
+            ($0.consistency, $0.options.searchesAllOwners) = (level, asksAllOwners)
         }
-        #expect(result.keys == ["{a}1"] && result.isComplete == (level == .one))
+        #expect(result.keys == ["{a}1"])
+        #expect(result.isComplete == (level == .one || !asksAllOwners))
     }
 
     @Test("the search of all key names by which `keys --long` lists is partial without the holder")
