@@ -4,7 +4,7 @@ import base64
 import json
 import os
 
-from harness import Connection, call, wait_until
+from harness import Connection, call, run, wait_until
 
 CACHE = "--max-memory", "16m", "--eviction", "s3fifo"
 # These have 20 MB, so they fit into three nodes only with witnesses.
@@ -72,6 +72,8 @@ def test_a_killed_node_costs_only_unpopular_values(new_cluster):
     assert len(first.require("grep", "-l", "^value 2 ").split()) > 0.95 * len(KEYS)
     third.kill()
     assert first.run("grep", "-l", "^value 2 ")[0] == 3
+    assert len(first.require("keys", "--consistency", "quorum").split()) > 0.95 * len(KEYS)
+    assert first.run("export", "--prefix", "popular")[0] == 3
     found = hits(first, KEYS, generation=2)
     assert 0.6 * len(KEYS) < len(found) < 0.95 * len(KEYS)
     assert set(hits(second, KEYS, generation=2)) <= set(found)
@@ -102,3 +104,12 @@ def test_turning_witnesses_off_restores_all_copies(new_cluster):
     before = hits(first, KEYS)
     third.kill()
     assert len(hits(first, before)) > 0.98 * len(before) > 2000
+
+
+def test_single_copies_that_outlast_their_policy_cause_warnings(new_cluster):
+    cluster = full_cache(new_cluster)
+    first, *_ = cluster.members
+    code, output = run("sh", "-c", '"$@" 2>&1', "sh", *cluster.cli(
+        "config", "set", "eviction", "noeviction"))
+    assert code == 0 and "values with one copy" in output
+    assert first.stop() == 0 and "the values that only this node has are lost" in first.log()

@@ -4,6 +4,7 @@ package import GrepvineEngine
 import GrepvineFrontends
 import GrepvineReplication
 import GrepvineServices
+import GrepvineStorage
 import GrepvineTransport
 import Synchronization
 
@@ -274,7 +275,11 @@ extension GrepvineServer {
             if failure.code == .timedOut {
                 failure.message += node.rebalanceObstacles.map { "; \($0)" }.joined()
             }
-            let isUsual = node.isStopping && failure.code == .badRequest
+            var isUsual = node.isStopping && failure.code == .badRequest
+            if isUsual, node.store.hasWitnesses, !node.context.usesWitnesses {
+                isUsual = false
+                failure.message += "; the values that only this node has are lost"
+            }
             logEvent(
                 isUsual ? .info : .warning, isUsual ? "leave-skipped" : "leave-failed",
                 ["reason": .text(failure.message)])
