@@ -31,7 +31,18 @@ extension Simulator {
             violations.append(
                 "call \(number) on \(key): \(receipt.acks) acks, but at most \(possible)"
                     + " owners hold \(receipt.version) (W1)")
+            for machine in owners.keys.sorted().compactMap(machine) {
+                log { "\(machine.name) has \(describeState(of: key, on: machine))" }
+            }
         }
+    }
+
+    private func describeState(of key: GrepvineKey, on machine: SimulatedMachine) -> String {
+        guard let node = machine.process?.node else { return "no process" }
+        let partition = Partition(of: key)
+        let limit = key.bytes.withUnsafeBytes { node.store.evictionLimit(of: $0, partition) }
+        return "\(node.store.find(key)?.version.description ?? "no record"), the eviction limit"
+            + " \(limit?.rawValue ?? 0) and \(node.replica.horizons[partition])"
     }
 
     func machine(of id: NodeID) -> SimulatedMachine? {
