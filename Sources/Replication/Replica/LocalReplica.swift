@@ -187,8 +187,8 @@ extension LocalReplica {
 // Purge horizons.
 extension LocalReplica {
     /// Drops everything that this replica knows about a partition up to the timestamp `limit`: it
-    /// raises the purge horizon to `limit`, drops the records and the eviction history, and
-    /// requires a checkpoint.
+    /// raises the purge horizon to `limit`, drops the records, and requires a checkpoint. The
+    /// eviction history stays, because it may stand for later writes (rule E1).
     ///
     /// - Parameter evenIfEmpty: if false and there was no record to drop, only the horizon moves.
     /// - Returns: false if only the horizon moved.
@@ -199,7 +199,6 @@ extension LocalReplica {
         horizons.reset(partition, above: limit)
         let count = withheld.removeAll(in: partition) { $0.version.clock <= limit }
         guard count + store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
-        store.resetEvictionHistory(of: partition)
         if isPersistent { persistence.recordReset(of: partition) }
         return true
     }

@@ -51,6 +51,20 @@ struct WitnessTests {
         }
     }
 
+    @Test("a reset of the partition up to an earlier time does not forget an eviction (E1)")
+    func evictionSurvivesReset() throws {
+        let node = makeCluster().nodes[0].node
+        let (key, clock) = (GrepvineKey("k"), try #require(node.store.find("k")?.clock))
+        node.withReplica { replica, context in
+            replica.evict(LostValueMessage(key: key, limit: clock), context)
+            replica.reset(Partition(of: key), upTo: HybridTimestamp(rawValue: clock.rawValue - 1))
+        }
+        let limit = key.bytes.withUnsafeBytes {
+            node.store.evictionLimit(of: $0, Partition(of: key))
+        }
+        #expect(limit == clock)
+    }
+
     @Test("a read through a witness takes one batched request to the holder (E3)")
     func fastPath() {
         let (reply, frames) = makeCluster().call([["GET", "k"]])
