@@ -8,6 +8,14 @@ extension Simulator {
     /// The machines that are members or are about to join.
     var machinesInService: [SimulatedMachine] { machines.filter(\.isInService) }
 
+    /// Whether a machine has this epoch or a later one, in memory or on disk.
+    private func isKnown(epoch: UInt64) -> Bool {
+        machines.contains { machine in
+            let stored = machine.hasDisk ? machine.persistedState?.topology?.epoch : nil
+            return max(machine.process?.epoch ?? 0, stored ?? 0) >= epoch
+        }
+    }
+
     /// Observes the state that a node persists, as it does for every topology that it adopts.
     func observe(
         _ state: PersistedNodeState, of machine: SimulatedMachine, _ process: SimulatedProcess
@@ -16,6 +24,8 @@ extension Simulator {
         guard plan.topologyScript != nil, let new = state.topology, new.epoch != process.epoch
         else { return }
         checkHistory(of: machine, process, in: new)
+        // A council of one that restarts without its state takes with it what nobody has learned.
+        if !isKnown(epoch: new.epoch) { topologies.forgetSoleDecisions(replacedBy: new) }
         process.epoch = new.epoch
         if process.node.store.keyChanges.journal == nil, new.plan != nil {
             followers.markUnproven(machine.index)

@@ -21,6 +21,18 @@ struct TopologyHistory {
         return true
     }
 
+    /// Forgets another topology of the same epoch and all later ones, if one member decided them.
+    mutating func forgetSoleDecisions(replacedBy new: Topology) {
+        let epoch = new.epoch
+        guard let known = byEpoch[epoch], known.digest != new.digest,
+            let before = byEpoch[epoch - 1], before.council.count == 1,
+            byEpoch.allSatisfy({
+                $0.key < epoch || $0.key == latest?.epoch || $0.value.council == before.council
+            })
+        else { return }
+        (byEpoch, latest) = (byEpoch.filter { $0.key < epoch }, before)
+    }
+
     /// The nodes that have owned a partition in `epoch` or later, each with whether it has given
     /// the partition up in that time.
     func owners(of partition: Partition, since epoch: UInt64) -> [NodeID: Bool] {
