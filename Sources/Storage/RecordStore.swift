@@ -864,7 +864,7 @@ extension RecordStore {
         if isEvicting, segments.states[from.segment].isInSmallQueue, slot.frequency > 0 {
             (queue, slot.frequency) = (.main, 1)
         }
-        // Among new records, of which most become witnesses, it would be moved again and again.
+        // Demotion empties the segments of new records, so a record there would soon move again.
         if queue == .new, demotion.isEnabled, hasWitnesses { queue = .compressed }
         return move(record, slot, to: queue, mayUseReserve: true)
     }

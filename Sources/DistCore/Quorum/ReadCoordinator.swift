@@ -408,7 +408,7 @@ package struct ReadCoordinator: Sendable {
         return recordEviction() ?? finish(.evicted(.upperBound(version.clock)))
     }
 
-    /// Whether the read has its quorum, and waits only for a value of which that has witnesses.
+    /// Whether the read has a quorum of versions, and waits only for the holder's value.
     package var awaitsHolder: Bool {
         guard let newestWitness, phase == .collecting, validReplies >= needed else { return false }
         return newestWitness == highestVersion && !replicas.contains { $0.evictionRequests > 0 }
@@ -416,7 +416,7 @@ package struct ReadCoordinator: Sendable {
 
     private static let maxEvictionRequests: UInt8 = 8
 
-    /// Has the replicas that count evict the newest witness, before the read reports a miss. Its
+    /// Tells the voting replicas to evict the newest witness before the read reports a miss. Its
     /// holder could otherwise return, and form a quorum with a witness. Returns nil when enough
     /// have done so, if the read has found no witness, and if it may be stale anyway.
     private mutating func recordEviction() -> Step? {

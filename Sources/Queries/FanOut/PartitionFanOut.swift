@@ -76,7 +76,7 @@ struct PartitionFanOut {
         }
     }
 
-    /// What work that reads values knows about the owners' witnesses (rule G6).
+    /// The known and expected witnesses of the owners, for a search of values (rule G6).
     struct Witnesses {
         /// Whether the cache is full. The holder is then preferred, and a quorum is all owners.
         var areExpected = false

@@ -966,8 +966,8 @@ extension GrepCoordinator {
 }
 
 extension GrepQuery {
-    /// Whether a result without the values of witnesses is incomplete (rule G6). A listing is only
-    /// if it asks all owners at QUORUM, as a dump does before it reads the values.
+    /// Whether a result without the values of witnesses is incomplete (rule G6). For a listing,
+    /// this is true only if it asks all owners at QUORUM, as an export or a backup does.
     fileprivate var needsHolders: Bool {
         !listsKeys || consistency == .quorum && options.searchesAllOwners
     }

@@ -9,7 +9,7 @@ struct WitnessRole {
     private var assignment: (epoch: UInt64, partitions: [NodeID: PartitionSet])?
     /// When each partition that is assigned to this node last had a witness here.
     private var lastWitnessed: [Partition: Instant] = [:]
-    /// The partitions whose values the other owners may leave to this node.
+    /// The partitions that this node holds, in which the other owners may demote values.
     private(set) var held = PartitionSet()
     /// The keys of witnesses that have become popular, and wait for the `ValueRestorer`.
     private var popular: Set<GrepvineKey> = []
@@ -18,7 +18,7 @@ struct WitnessRole {
 
     /// Updates `held`, and returns the partitions whose holders have reported that they hold them.
     ///
-    /// - Parameter isCurrent: Whether this replica is in sync, and has not been absent of late.
+    /// - Parameter isCurrent: Whether this replica is in sync, and has caught up after any outage.
     mutating func update(
         isCurrent: Bool, _ store: borrowing RecordStore, _ context: NodeContext
     ) -> PartitionSet {

@@ -459,7 +459,7 @@ extension GrepvineServer {
         if store.spills, let limit = store.memoryLimit, node.context.metrics.residentBytes > limit {
             node.replica.store.dropColdPages()
         }
-        // What one use has freed stays resident, and does not serve another that maps its memory.
+        // Freed heap memory stays resident, and the store's mapped segments cannot reuse it.
         if let total = node.context.limits.maxTotalMemory,
             node.context.metrics.residentBytes > total
         {

@@ -9,7 +9,7 @@ struct DemotionScan {
     private(set) var isEnabled = false
     /// The segment being scanned; number 0 for none. The serial detects reuse of the number.
     private var current: (number: Int, serial: UInt64) = (0, 0)
-    /// The store's next serial number when no segment was due. None is until another is opened.
+    /// The store's next serial number when no segment was due. A new segment resumes the search.
     private var exhaustedAt: UInt64 = 0
 
     /// Replaces the partitions. Returns whether any is new, so that all segments are due again.

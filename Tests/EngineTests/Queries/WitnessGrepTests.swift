@@ -148,7 +148,7 @@ struct WitnessGrepTests {
         #expect(result.isComplete && result.hits.isEmpty && test.metrics.supersededHits == 1)
     }
 
-    @Test("a follower is told of a change of which the owner has only the witness")
+    @Test("an owner with only a witness reports the change to a follower as unsearched")
     func follower() {
         let reader = JournalReader(Self.configure)
         reader.subscribe(ChangeFilter(grep: GrepQuery("needle")))

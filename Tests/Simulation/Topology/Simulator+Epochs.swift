@@ -24,7 +24,7 @@ extension Simulator {
         guard plan.topologyScript != nil, let new = state.topology, new.epoch != process.epoch
         else { return }
         checkHistory(of: machine, process, in: new)
-        // A council of one that restarts without its state takes with it what nobody has learned.
+        // A sole voter that restarts without its state loses the epochs that only it had adopted.
         if !isKnown(epoch: new.epoch) { topologies.forgetSoleDecisions(replacedBy: new) }
         process.epoch = new.epoch
         if process.node.store.keyChanges.journal == nil, new.plan != nil {
