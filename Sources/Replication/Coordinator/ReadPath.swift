@@ -401,10 +401,6 @@ package struct ReadPath: ~Copyable {
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.emit(.readFinished(read.key, read.purpose, removed))
-        // An owner reports the eviction of an old base as absence.
-        case .deltaBase where outcome == .absent:
-            let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
-            return context.emit(.readFinished(read.key, read.purpose, removed))
         // A feed never returns to a key, so its miss must be final (rule E4).
         case .feed
         where !hasValue && failure == nil && read.coordinator.level == .one
@@ -412,6 +408,10 @@ package struct ReadPath: ~Copyable {
             return self.read(
                 read.key, level: .quorum, atLeast: read.coordinator.atLeast, purpose: read.purpose,
                 deadline: read.deadline, context, replica)
+        // An owner reports the eviction of an old version as absence.
+        case .deltaBase where outcome == .absent, .feed where outcome == .absent:
+            let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
+            return context.emit(.readFinished(read.key, read.purpose, removed))
         case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict,
             .trackedGet, .feed:
             return context.emit(.readFinished(read.key, read.purpose, outcome))

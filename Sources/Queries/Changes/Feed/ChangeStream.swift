@@ -798,17 +798,19 @@ extension ChangeStream {
         case .tombstone(let version):
             candidate.state = ChangedState(version: version, kind: .delete)
         case .expired(let version): candidate.state = ChangedState(version: version, kind: .expire)
-        // An eviction is reported as absence once the stable point has passed it. If a flush or a
-        // purged delete has removed the value instead, that follows in the source's journal.
+        // The source was the first to store the version, as a joining owner can be, or has lost it.
+        case .evicted(let bound) where bound < candidate.state.version && candidate.source != nil:
+            return handleFailedRead(of: candidate, .stale, context)
+        // If a flush or a purged delete has removed the value, the source's journal says so next.
         case .evicted, .absent: break
-        case .failed(let failure): return handle(failure, of: candidate, context)
+        case .failed(let failure): return handleFailedRead(of: candidate, failure.code, context)
         }
         // The key no longer belongs among the existing ones.
         if candidate.source == nil { candidate.stage = .dropped }
     }
 
-    private func handle(
-        _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: NodeContext
+    private func handleFailedRead(
+        of candidate: FeedCandidate, _ code: GrepvineError.Code, _ context: NodeContext
     ) {
         // Only the reported version must be delivered. A later one may have been lost.
         if candidate.state.version == candidate.reported.version {
@@ -828,7 +830,7 @@ extension ChangeStream {
             return reportUnsearched(1, context)
         }
         let owners = context.topology?.owners(of: Partition(of: candidate.key)) ?? []
-        if failure.code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
+        if code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
             // No owner has the version any more, so no inspection will drop it if it reappears.
             (candidate.stage, candidate.isLost) = (.dropped, true)
             reopenWindow()

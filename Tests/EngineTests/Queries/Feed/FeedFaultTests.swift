@@ -201,6 +201,21 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set first=v", "set b=v", "set a=v"])
     }
 
+    @Test("a change waits for its value while no owner of the stream's epoch has stored it")
+    func valueInFlight() throws {
+        let feed = FeedCluster(owners: [0, 1])
+        let reader = feed.open { $0.includesValues = true }
+        let version = feed.nextVersion
+        // The third node has the write first, as it can while it joins.
+        feed.store("a", "v", version, on: [2])
+        feed.run()
+        #expect(try #require(feed.stream(of: reader)).window.first?.failedReads == 1)
+        #expect(reader.lines.isEmpty)
+        feed.store("a", "v", version, on: [0, 1])
+        feed.run(for: .milliseconds(300))
+        #expect(reader.lines == ["set a=v"])
+    }
+
     @Test(
         "a version that was lost before its value was read does not hide the surviving one", .long)
     func lostValue() {
@@ -284,14 +299,14 @@ struct FeedFaultTests {
         #expect(reader.failure?.code == .unavailable && reader.batches.isEmpty)
     }
 
-    @Test("a change is delivered without its value if the owners have no record of evicting it")
+    @Test("a change is delivered without its value if the stable point has passed its eviction")
     func forgottenEviction() throws {
         let feed = FeedCluster()
         let stream = try #require(feed.stream(of: feed.open { $0.includesValues = true }))
         let state = ChangedState(version: feed.nextVersion, kind: .set)
         let candidate = FeedCandidate(GrepvineKey("a"), state, from: feed.nodes[1].node.id)
         stream.reads.pending[1] = candidate
-        stream.finishRead(1, .absent, feed.nodes[0].node.context)
+        stream.finishRead(1, .evicted(.upperBound(state.version.clock)), feed.nodes[0].node.context)
         #expect(candidate.stage == .ready && candidate.state == state)
     }
 
