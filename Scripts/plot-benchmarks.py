@@ -95,9 +95,29 @@ def draw_memory(figure, output):
         draw_bars(axes, [row[""] for row in rows], series, decimals=int(unit > 1), xlabel=label)
 
 
-def main(output):
-    for name, draw, inches in [("throughput", draw_throughput, 4), ("commands", draw_commands, 7),
-                               ("grep", draw_grep, 5), ("memory", draw_memory, 2.5)]:
+def draw_full_cache(figure, output):
+    rows = read_table(output, "requests, three servers of")
+    servers = [("Grepvine, three nodes", GREEN, "grepvine"),
+               ("Valkey, two replicas", GREY, "valkey LFU"),
+               ("one Valkey with all the memory", BLUE, "one valkey LFU")]
+    panels = [("keys", 1000, "1,000 keys held"), ("hits %", 1, "hit ratio, %"),
+              ("CPU µs", 1, "CPU µs a request (less is better)")]
+    for axes, (name, unit, label) in zip(figure.subplots(1, 3), panels):
+        series = [
+            (title, colour, column([row for row in rows if row["server"] == server], name, unit))
+            for title, colour, server in servers]
+        draw_bars(axes, list(dict.fromkeys(row["values"] for row in rows)), series, decimals=1,
+                  xlabel=label)
+        axes.label_outer()
+
+
+PLOTS = {"throughput": (draw_throughput, 4), "commands": (draw_commands, 7), "grep": (draw_grep, 5),
+         "memory": (draw_memory, 2.5), "full-cache": (draw_full_cache, 2.5)}
+
+
+def main(output, names):
+    for name in names:
+        draw, inches = PLOTS[name]
         figure = pyplot.figure(figsize=(9, inches), layout="constrained")
         draw(figure, output)
         figure.legend(*figure.axes[0].get_legend_handles_labels(), loc="outside upper center",
@@ -108,4 +128,6 @@ def main(output):
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("results", type=argparse.FileType(), help="the output of `make bench`")
-    main(parser.parse_args().results.read())
+    parser.add_argument("--only", nargs="+", choices=PLOTS, default=PLOTS, help="some of the plots")
+    arguments = parser.parse_args()
+    main(arguments.results.read(), arguments.only)

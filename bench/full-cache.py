@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Replays a real access trace on a full cache: three nodes at QUORUM, and Valkey with two replicas.
 
-Each server has the same memory limit. The client reads the keys in pipelines, and writes those that
-it has missed. The first third of the trace fills the cache and is not counted. The servers share
-one core. valkey-server 9.1 must be on PATH.
+Each server has the same memory limit, except for a single Valkey with the memory of all three. The
+client reads the keys in pipelines, and writes those that it has missed. The first third of the trace
+fills the cache and is not counted. The servers share one core. valkey-server 9.1 must be on PATH.
 """
 
 import contextlib
+import functools
 import itertools
 import zlib
 
@@ -38,33 +39,35 @@ def replay(clients, trace, values):
     return len(trace) - misses
 
 
-def run_once(options, policy, trace, values):
+def run_once(options, policy, count, trace, values):
     """Returns the hit ratio in %, the CPU time of all servers per request in µs, and the keys."""
-    limit, third = options.mebibytes << 20, len(trace) // 3
+    limit, third = (options.mebibytes << 20) * 3 // count, len(trace) // 3
     with contextlib.ExitStack() as stack:
         if policy == "s3fifo":
             cluster = comparison.start_nodes(
-                stack, BINARY, 3, "--max-memory", limit, "--eviction", policy)
+                stack, BINARY, count, "--max-memory", limit, "--eviction", policy)
             servers = cluster.members
         else:
+            cluster = stack.enter_context(Valkey())
+            add = cluster.add if count == 1 else cluster.add_replicated
             with comparison.on_server_core():
-                cluster = stack.enter_context(Valkey()).add_replicated(
-                    "--maxmemory", limit, "--maxmemory-policy", policy)
+                add("--maxmemory", limit, "--maxmemory-policy", policy)
             servers = cluster.members[:1]
         clients = [stack.enter_context(Connection(server.resp)) for server in servers]
         replay(clients, trace[:third], values)
         _, cpu, hits = comparison.timed(cluster, replay, clients, trace[third:], values)
-        count = len(trace) - third
-        return 100 * hits / count, cpu / count * 1e6, clients[0].call("DBSIZE")
+        requests = len(trace) - third
+        return 100 * hits / requests, cpu / requests * 1e6, clients[0].call("DBSIZE")
 
 
 def measure(options, *_):
     trace, table = real_documents.access_trace(options.requests), []
-    servers = {"grepvine": "s3fifo", "valkey LRU": "allkeys-lru", "valkey LFU": "allkeys-lfu"}
+    servers = {"grepvine": ("s3fifo", 3), "valkey LRU": ("allkeys-lru", 3),
+               "valkey LFU": ("allkeys-lfu", 3), "one valkey LFU": ("allkeys-lfu", 1)}
     for kind, values in value_sets().items():
         samples = comparison.alternate(options.rounds, {
-            name: lambda policy=policy: run_once(options, policy, trace, values)
-            for name, policy in servers.items()})
+            name: functools.partial(run_once, options, *server, trace, values)
+            for name, server in servers.items()})
         table += [
             [kind, name, *map(format, comparison.medians(rounds), [".1f", ".1f", ",.0f"]),
              comparison.with_range(comparison.ratios(samples["grepvine"], rounds, index=1))]
