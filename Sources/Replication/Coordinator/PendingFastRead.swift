@@ -14,7 +14,7 @@ struct PendingFastRead {
     /// Whether the local replica counts towards the level.
     let isLocalOwner: Bool
     /// Whether the local replica supplies the value, so that the others return only versions.
-    var hasLocalValue: Bool
+    let hasLocalValue: Bool
     /// Whether a Redis connection waits for the read, and takes its reply from `FastPathReplies`.
     let usesFastReply: Bool
     /// The version on which all replies so far agree.
@@ -26,29 +26,14 @@ struct PendingFastRead {
     /// The index in `ReadPath.projections`, if the general path could have a replica evaluate it.
     var projection: SlotArray<AtomicCommand>.Index?
     /// The size of the prepare that is stored after the key; 0 if the read has no ballot.
-    var prepareSize: UInt8 = 0
+    let prepareSize: UInt8
     /// Whether the local replica was read when the read began, instead of when it ends.
     var hasLocalVersion = false
     /// Bit sets indexed by position in the key's owner list: the replicas that were queried, those
     /// queried for the value, and those that have replied.
     private(set) var queried: UInt16 = 0
-    private var queriedForValue: UInt16 = 0
-    private var replied: UInt16 = 0
-
-    init(
-        _ request: RequestID, _ hash: KeyHash, _ level: GrepvineConsistency, startedAt: Instant,
-        deadline: Instant, requiredReplies: Int, isLocalOwner: Bool, usesFastReply: Bool
-    ) {
-        self.request = request
-        self.hash = hash
-        self.level = level
-        self.startedAt = startedAt
-        self.deadline = deadline
-        self.requiredReplies = requiredReplies
-        self.isLocalOwner = isLocalOwner
-        hasLocalValue = isLocalOwner
-        self.usesFastReply = usesFastReply
-    }
+    private(set) var queriedForValue: UInt16 = 0
+    private(set) var replied: UInt16 = 0
 
     /// The kind of frame in which a replica is queried.
     func requestKind(forValue: Bool) -> PeerMessageKind {
@@ -90,10 +75,7 @@ struct PendingFastRead {
 
     /// Whether enough replicas have replied, and the value is either local or has been returned by
     /// one of them.
-    var isComplete: Bool {
-        replied.nonzeroBitCount >= requiredReplies
-            && (hasLocalValue || queriedForValue & replied != 0)
-    }
+    var isComplete: Bool { replied.nonzeroBitCount >= requiredReplies && !awaitsValue }
 
     /// Checks that the read may return, once the local replica agrees if this node is an owner.
     @inline(__always)

@@ -19,31 +19,17 @@ package struct PendingFastWrite {
     let owners: Int
     /// This node's bit in `holders`, the bit set of replicas that have stored the record; 0 if this
     /// node does not own the key.
-    private let localBit: UInt16
+    let localBit: UInt16
     /// Whether the write is a Redis SET, whose reply can go through `FastPathReplies`.
     let usesFastReply: Bool
     /// The replicas that have stored the record, one bit per position in the owner list.
-    private var holders: UInt16 = 0
+    private(set) var holders: UInt16 = 0
     /// The lagging replicas to which the write was not sent, as a bit set like `holders`.
-    var skipped: UInt16 = 0
+    let skipped: UInt16
     /// The relative expiry, if one was requested. It counts from the version's timestamp.
-    var ttl: Duration?
+    let ttl: Duration?
     /// Whether the reply has been sent to the client.
     private(set) var hasReplied = false
-
-    init(
-        _ request: RequestID, _ version: GrepvineVersion, _ hash: KeyHash, startedAt: Instant,
-        deadline: Instant, owners: Int, localIndex: Int?, usesFastReply: Bool
-    ) {
-        self.request = request
-        self.version = version
-        self.hash = hash
-        self.startedAt = startedAt
-        self.deadline = deadline
-        self.owners = owners
-        localBit = localIndex.map { 1 << UInt16($0) } ?? 0
-        self.usesFastReply = usesFastReply
-    }
 
     /// Whether this node owns the key. If so, it stores the record last.
     var isLocalOwner: Bool { localBit != 0 }

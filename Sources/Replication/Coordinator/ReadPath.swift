@@ -936,10 +936,10 @@ extension ReadPath {
             "a read takes the fast path, although a majority of \(hash.partition) is no quorum")
         // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
         var read = PendingFastRead(
-            request, hash, owners == 1 ? .quorum : level, startedAt: context.now.instant,
-            deadline: end, requiredReplies: requiredReplies, isLocalOwner: isLocalOwner,
-            usesFastReply: usesFastReply)
-        (read.prepareSize, read.hasLocalValue) = (UInt8(prepare?.size ?? 0), hasLocalValue)
+            request: request, hash: hash, level: owners == 1 ? .quorum : level,
+            startedAt: context.now.instant, deadline: end, requiredReplies: requiredReplies,
+            isLocalOwner: isLocalOwner, hasLocalValue: hasLocalValue, usesFastReply: usesFastReply,
+            prepareSize: UInt8(prepare?.size ?? 0))
         /// The highest tail latency among the queried replicas, in nanoseconds.
         var tailLatency: Int64 = 0
         // Unless the value is local, the holder or the nearest replica sends it.

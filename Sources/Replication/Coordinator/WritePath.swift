@@ -830,13 +830,13 @@ extension WritePath {
         }
         context.readReports.send(beforeWriting: source.size, context)
         let id = fastPath.nextID
-        var write = PendingFastWrite(
-            request, source.version, hash, startedAt: context.now.instant, deadline: end,
-            owners: owners,
-            localIndex: isLocalOwner && defersLocalWrite
-                ? context.routes.owner(others, of: hash.partition).preference : nil,
-            usesFastReply: usesFastReply)
-        (write.skipped, write.ttl) = (skipped, ttl)
+        let localBit: UInt16 =
+            isLocalOwner && defersLocalWrite
+            ? 1 << UInt16(context.routes.owner(others, of: hash.partition).preference) : 0
+        let write = PendingFastWrite(
+            request: request, version: source.version, hash: hash, startedAt: context.now.instant,
+            deadline: end, owners: owners, localBit: localBit, usesFastReply: usesFastReply,
+            skipped: skipped, ttl: ttl)
         let size = source.size + (accept?.size ?? 0)
         let start = fastPath.append(write, bytes: size)
         // Omit the checksum: records need one only in the write-ahead log.
