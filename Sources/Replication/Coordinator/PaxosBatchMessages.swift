@@ -6,43 +6,35 @@ import GrepvineTransport
 // request ID. Replicas answer them as they answer `versionBatch` and `writeBatch`.
 
 /// `prepareBatch`: requests a promise and the stored version for each of a list of keys.
-enum PrepareBatchMessage {
-    /// The part of an item that follows the length-prefixed key: the ballot, a flag, and the
-    /// transaction's ID if the flag is 1.
-    struct Suffix {
-        let prepare: PaxosPrepareMessage
-
-        init(_ prepare: PaxosPrepareMessage) { self.prepare = prepare }
-
-        init?(from reader: inout BatchItemReader) {
-            guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1 else {
-                return nil
-            }
-            var transaction: CommitRecord.ID?
-            if flag == 1 {
-                guard let packed = reader.word(), let first = reader.version(),
-                    let id = CommitRecord.ID(packed: packed, ballot: first)
-                else { return nil }
-                transaction = id
-            }
-            prepare = PaxosPrepareMessage(ballot, for: transaction)
+/// These members code the part of an item that follows the length-prefixed key: the ballot, a flag,
+/// and the transaction's ID if the flag is 1.
+extension PaxosPrepareMessage {
+    init?(from reader: inout BatchItemReader) {
+        guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1 else { return nil }
+        var transaction: CommitRecord.ID?
+        if flag == 1 {
+            guard let packed = reader.word(), let first = reader.version(),
+                let id = CommitRecord.ID(packed: packed, ballot: first)
+            else { return nil }
+            transaction = id
         }
+        self.init(ballot, for: transaction)
+    }
 
-        var size: Int { prepare.transaction == nil ? 17 : 41 }
+    var batchedSize: Int { transaction == nil ? 17 : 41 }
 
-        /// Writes `size` bytes.
-        func write(at start: UnsafeMutableRawPointer) {
-            func store(_ word: UInt64, _ offset: Int) {
-                start.storeBytes(of: word.littleEndian, toByteOffset: offset, as: UInt64.self)
-            }
-            store(prepare.ballot.clock.rawValue, 0)
-            store(prepare.ballot.origin, 8)
-            (start + 16).storeBytes(of: prepare.transaction == nil ? 0 : 1, as: UInt8.self)
-            guard let transaction = prepare.transaction else { return }
-            store(transaction.packed, 17)
-            store(transaction.ballot.clock.rawValue, 25)
-            store(transaction.ballot.origin, 33)
+    /// Writes `batchedSize` bytes.
+    func write(at start: UnsafeMutableRawPointer) {
+        func store(_ word: UInt64, _ offset: Int) {
+            start.storeBytes(of: word.littleEndian, toByteOffset: offset, as: UInt64.self)
         }
+        store(ballot.clock.rawValue, 0)
+        store(ballot.origin, 8)
+        (start + 16).storeBytes(of: transaction == nil ? 0 : 1, as: UInt8.self)
+        guard let transaction else { return }
+        store(transaction.packed, 17)
+        store(transaction.ballot.clock.rawValue, 25)
+        store(transaction.ballot.origin, 33)
     }
 }
 

@@ -562,8 +562,7 @@ extension ReadPath {
             prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
             begin(
                 key, hash, .quorum, .none, from: .nearest, until: request.deadline,
-                usesFastReply: false,
-                prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, context)
+                usesFastReply: false, prepare: prepare, context)
         else { return false }
         let index = fastPath.indices.upperBound - 1
         fastPath[index].quorumRead = quorumReads.insert(request)
@@ -909,7 +908,7 @@ extension ReadPath {
     mutating func begin(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
         _ request: RequestID, from source: ValueSource, until end: Instant, usesFastReply: Bool,
-        prepare: PrepareBatchMessage.Suffix? = nil, _ context: NodeContext
+        prepare: PaxosPrepareMessage? = nil, _ context: NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
@@ -939,7 +938,7 @@ extension ReadPath {
             request: request, hash: hash, level: owners == 1 ? .quorum : level,
             startedAt: context.now.instant, deadline: end, requiredReplies: requiredReplies,
             isLocalOwner: isLocalOwner, hasLocalValue: hasLocalValue, usesFastReply: usesFastReply,
-            prepareSize: UInt8(prepare?.size ?? 0))
+            prepareSize: UInt8(prepare?.batchedSize ?? 0))
         /// The highest tail latency among the queried replicas, in nanoseconds.
         var tailLatency: Int64 = 0
         // Unless the value is local, the holder or the nearest replica sends it.

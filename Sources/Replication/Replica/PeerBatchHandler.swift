@@ -100,7 +100,7 @@ package struct PeerBatchHandler {
         while reader.remaining > 0 {
             guard let id = reader.word() else { return false }
             let start = reader
-            guard let key = reader.key(), PrepareBatchMessage.Suffix(from: &reader) != nil else {
+            guard let key = reader.key(), PaxosPrepareMessage(from: &reader) != nil else {
                 return false
             }
             let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
@@ -110,9 +110,9 @@ package struct PeerBatchHandler {
         for index in batch.indices {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             var item = BatchItemReader(bytes)
-            guard let key = item.key(), let suffix = PrepareBatchMessage.Suffix(from: &item),
+            guard let key = item.key(), let prepare = PaxosPrepareMessage(from: &item),
                 context.admits(epoch: epoch, for: hash.partition),
-                let version = replica.promise(suffix.prepare, on: key, hash, context)
+                let version = replica.promise(prepare, on: key, hash, context)
             else {
                 _ = context.send(ReadReplyMessage(nil), id, to: peer)
                 continue
