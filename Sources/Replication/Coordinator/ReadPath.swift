@@ -150,25 +150,23 @@ package struct ReadPath: ~Copyable {
                     _ = context.send(lost, id, to: request.owner)
                 }
             }
-            if request.owner == context.id {
+            guard request.owner != context.id else {
                 localRequest = request
-            } else if request.wantsValue, let command = generalPath[id]?.projection {
-                let message = ProjectedReadMessage(command, on: key)
-                if !context.send(message, id, to: request.owner, deadline: deadline) {
-                    unreachable.append(request.owner)
-                }
-            } else {
-                let body =
-                    promise.map { promise in
-                        var promise = promise
-                        promise.wantsValue = request.wantsValue
-                        return promise.encoded(key: key.bytes)
-                    } ?? ReadMessage.encoded(wantsValue: request.wantsValue, key: key.bytes)
-                let kind = promise == nil ? PeerMessageKind.read : .prepare
-                if !context.send(kind, id, body, to: request.owner, deadline: deadline) {
-                    unreachable.append(request.owner)
-                }
+                continue
             }
+            let isSent: Bool
+            if request.wantsValue, let command = generalPath[id]?.projection {
+                let message = ProjectedReadMessage(command, on: key)
+                isSent = context.send(message, id, to: request.owner, deadline: deadline)
+            } else if var promise {
+                promise.wantsValue = request.wantsValue
+                let body = promise.encoded(key: key.bytes)
+                isSent = context.send(.prepare, id, body, to: request.owner, deadline: deadline)
+            } else {
+                let body = ReadMessage.encoded(wantsValue: request.wantsValue, key: key.bytes)
+                isSent = context.send(.read, id, body, to: request.owner, deadline: deadline)
+            }
+            if !isSent { unreachable.append(request.owner) }
         }
         if let localRequest {
             readLocalReplica(
@@ -309,8 +307,10 @@ package struct ReadPath: ~Copyable {
         // A projection cannot repair a replica, so the read starts again without it.
         case .readRepair(let reply, _) where reply.record?.isProjected == true:
             restart(remove(id), context, replica)
+        // The read's reply waits for the repair of the stale members of its quorum.
         case .readRepair(let reply, let owners):
-            repairBeforeReply(reply, to: owners, for: id, context)
+            guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
+            for owner in owners { repair(owner, with: record, for: id, context) }
         case .reconcile:
             guard let read = generalPath[id] else { invariantFailure("read \(id) is unknown") }
             context.markDirty(read.partition)
@@ -695,14 +695,6 @@ package struct ReadRepairID: Hashable {
 /// Read repair: sends the newest record to the replicas that a read found to be stale (rule R2).
 /// Concurrent reads that find the same stale replica share one write.
 extension ReadPath {
-    /// Repairs stale members of the read quorum. The read's reply waits for these writes.
-    private mutating func repairBeforeReply(
-        _ reply: ReplicaReadReply, to owners: [NodeID], for id: UInt64, _ context: NodeContext
-    ) {
-        guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
-        for owner in owners { repair(owner, with: record, for: id, context) }
-    }
-
     /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
     mutating func repair(_ read: PendingRead, _ context: NodeContext) {
         guard let (reply, owners) = read.coordinator.backgroundRepairs,
@@ -971,20 +963,13 @@ extension ReadPath {
             let owner = context.routes.owner(rotation, of: hash.partition)
             guard read.wasQueried(owner.preference) else { continue }
             let kind = read.requestKind(forValue: valueSource == owner.preference)
-            enqueueRequest(owner.peer, kind, item, for: id, context)
+            context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
         }
         return true
     }
 
     /// Maximum size of a value that is sent in a batch, in bytes.
     static let maxFastPathValueSize = 64 << 10
-
-    private func enqueueRequest(
-        _ peer: Int, _ kind: PeerMessageKind, _ key: UnsafeRawBufferPointer, for id: UInt64,
-        _ context: NodeContext
-    ) {
-        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, key)
-    }
 
     /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
     /// table.
@@ -1025,10 +1010,9 @@ extension ReadPath {
         let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
         defer { context.enter(outer) }
         let size = 2 + key(of: index).count + Int(read.prepareSize)
-        enqueueRequest(
-            peer, read.requestKind(forValue: read.awaitsValue),
-            UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size),
-            for: fastPath.id(at: index), context)
+        let item = UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size)
+        let (kind, id) = (read.requestKind(forValue: read.awaitsValue), fastPath.id(at: index))
+        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, item)
     }
 
     private func key(of index: Int) -> UnsafeRawBufferPointer {
