@@ -778,15 +778,10 @@ extension WritePath {
         // KEEPTTL depends on the stored record.
         case .keep: return false
         }
-        return key.bytes.withUnsafeBytes { key in
-            value.withUnsafeBytes { value in
-                let partition = Slot(of: key.bytes).partition
-                let source = RecordWriter.Source(
-                    key: key, version: .zero, kind: .value, expiry: expiry,
-                    contentType: contentType, partition: partition, value: value)
-                let hash = replica.store.hash(of: key, partition: partition)
-                return begin(source, hash, id, ttl: ttl, until: end, usesFastReply: false, context)
-            }
+        let record = Record(
+            key: key, version: .zero, expiry: expiry, contentType: contentType, value: value)
+        return record.withSource(in: replica.store) { source, hash in
+            begin(source, hash, id, ttl: ttl, until: end, usesFastReply: false, context)
         }
     }
 
@@ -898,17 +893,14 @@ extension WritePath {
         defer { spareBatch = complete }
         for offset in stride(from: 0, to: body.byteCount, by: 8) {
             let id = body.word(at: offset)
-            guard let index = fastPath.index(of: id) else {
+            // Do not count an acknowledgement after the deadline: this node may have been paused,
+            // and the replica may have lost its data since.
+            guard let index = fastPath.index(of: id), context.now.instant < fastPath[index].deadline
+            else {
                 handleWriteReply(.accepted, of: id, from: owner, context, replica)
                 continue
             }
             let write = fastPath[index]
-            // Do not count an acknowledgement after the deadline: this node may have been paused,
-            // and the replica may have lost its data since.
-            guard context.now.instant < write.deadline else {
-                handleWriteReply(.accepted, of: id, from: owner, context, replica)
-                continue
-            }
             if offset == 0 {
                 context.recordReply(from: owner, after: context.now.instant - write.startedAt)
             }
