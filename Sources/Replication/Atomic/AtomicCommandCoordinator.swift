@@ -470,8 +470,17 @@ extension AtomicCommandCoordinator {
         _ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if let failure = failure(of: request, context, replica) {
-            return context.reply(.failure(failure), to: id)
+        func reject(_ code: GrepvineError.Code, _ cause: String) {
+            context.reply(.failure(GrepvineError(code, cause: cause, outcome: .notApplied)), to: id)
+        }
+        let limit = systemRecordLimit(context)
+        if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
+        {
+            let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"
+            return reject(.overloaded, cause)
+        }
+        guard request.key.bytes.count <= GrepvineKey.maxLength else {
+            return reject(.tooLarge, "the record's name is too long")
         }
         guard context.requireClusterTime(id) else { return }
         let timeout = min(deadline ?? context.timeouts.operation, context.timeouts.operation)
@@ -479,21 +488,6 @@ extension AtomicCommandCoordinator {
             AtomicCommand(request), for: .systemRecord(request, id),
             until: context.now.instant + timeout)
         execute(queued, on: request.key, context, replica)
-    }
-
-    private func failure(
-        of request: SystemRecordRequest, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> GrepvineError? {
-        let limit = systemRecordLimit(context)
-        if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
-        {
-            let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"
-            return GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
-        }
-        guard request.key.bytes.count > GrepvineKey.maxLength else { return nil }
-        return GrepvineError(
-            .tooLarge, cause: "the record's name is too long", outcome: .notApplied)
     }
 }
 

@@ -705,11 +705,9 @@ package struct Proposer {
     ) {
         let (round, key) = (queue.round, queue.key)
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
-        let split = context.split(result.after, of: key, under: ballot)
-        let root =
-            if let value = split?.value { Record(key, value, ballot) } else {
-                Record(key, result.after, ballot)
-            }
+        let size = context.limits.chunkSize
+        let split = result.after.flatMap { ChunkedWrite($0, of: key, under: ballot, size: size) }
+        let root = Record(key, split?.value ?? result.after, ballot)
         round.droppedChunks = root.chunksDropped(from: result.before)
         let chunks = (split?.chunks ?? []).map {
             (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))
@@ -731,7 +729,8 @@ package struct Proposer {
             case .storingChunks(let writes) = queue.round.stage, writes.root.version == ballot
         else { invariantFailure("the round \(ballot) awaits the writes of all of its chunks") }
         if outcome.mayHaveStored { queue.round.addedChunks.append(name) }
-        if let failure = outcome.chunkFailure(context) {
+        // No record references the chunk yet, so the command has had no effect.
+        if let failure = outcome.failure(context)?.with(.notApplied) {
             (writes.failure, writes.unsent) = (failure, [])
         }
         writes.outstanding -= 1

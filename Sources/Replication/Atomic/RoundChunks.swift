@@ -61,12 +61,6 @@ extension AtomicCommand {
 }
 
 extension NodeContext {
-    func split(_ value: StoredValue?, of key: GrepvineKey, under ballot: GrepvineVersion)
-        -> ChunkedWrite?
-    {
-        value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: limits.chunkSize) }
-    }
-
     /// The context in which commands run now.
     func commandContext(version: GrepvineVersion? = nil) -> AtomicCommand.Context {
         var context = AtomicCommand.Context(
@@ -125,12 +119,6 @@ extension WriteCoordinator.Outcome {
             return failure.isDefinite
                 ? failure : GrepvineError(failure.code, cause: failure.cause, outcome: .unknown)
         }
-    }
-
-    /// The failure of a command whose new chunk was not stored; nil if it was. No record references
-    /// the chunk yet, so the command has had no effect.
-    func chunkFailure(_ context: NodeContext) -> GrepvineError? {
-        failure(context)?.with(.notApplied)
     }
 }
 
