@@ -40,7 +40,8 @@ package struct DirectClientHandler {
             outbox.drain { output.append($0) }
             replica.sendEvictionNotices(context)
         }
-        switch FrameKind(rawValue: header.kind) {
+        let kind = FrameKind(rawValue: header.kind)
+        switch kind {
         case .write:
             guard
                 let reply = replica.replicaWrite(
@@ -65,16 +66,10 @@ package struct DirectClientHandler {
                 context, replica)
             return .done
         case .writeBatch: return handleWriteBatch(body, epoch: header.epoch, context, replica)
-        case .versionBatch:
+        case .versionBatch, .readBatch:
             return handleReadBatch(
-                body, epoch: header.epoch, wantingValues: false, after: completed, for: holder,
-                &output,
-                context, replica)
-        case .readBatch:
-            return handleReadBatch(
-                body, epoch: header.epoch, wantingValues: true, after: completed, for: holder,
-                &output, context,
-                replica)
+                body, epoch: header.epoch, wantingValues: kind == .readBatch, after: completed,
+                for: holder, &output, context, replica)
         default: return .invalid
         }
     }

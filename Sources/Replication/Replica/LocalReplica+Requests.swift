@@ -227,24 +227,16 @@ extension LocalReplica {
         level: GrepvineConsistency?,
         _ context: NodeContext
     ) -> LocalRead {
-        guard GrepvineKey.isReadable(key),
-            canReadLocally(partition, level ?? context.configuration.readConsistency, context)
+        let level = level ?? context.configuration.readConsistency
+        guard GrepvineKey.isReadable(key), canReadLocally(partition, level, context)
         else { return .needsCoordinator }
         costlyInvariant(
-            level ?? context.configuration.readConsistency == .one
-                || context.topology?.ownerIndexes(of: partition).count == 1, rule: "R2",
+            level == .one || context.topology?.ownerIndexes(of: partition).count == 1, rule: "R2",
             "one of several owners of \(partition) answers a read alone")
-        if promises.isLocked(hash),
-            level ?? context.configuration.readConsistency != .one
-        {
-            return .needsCoordinator
-        }
+        if promises.isLocked(hash), level != .one { return .needsCoordinator }
         guard let record = load(key, hash, context), record.isLive(at: context.now.wall) else {
             // `load` may have found a corrupt record and started recovery, so check again.
-            guard canReadLocally(partition, level ?? context.configuration.readConsistency, context)
-            else {
-                return .needsCoordinator
-            }
+            guard canReadLocally(partition, level, context) else { return .needsCoordinator }
             context.countRequest(for: key)
             countMiss(hash, context)
             return .absent
@@ -332,8 +324,7 @@ extension LocalReplica {
     ) -> GrepvineError? {
         let size = RecordStore.size(ofBatch: records)
         guard size <= RecordStore.maxBatchSize else {
-            let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
-            return GrepvineError(.tooLarge, cause: cause, outcome: .notApplied)
+            return TransactionCoordinator.tooLarge(size, limit: RecordStore.maxBatchSize)
         }
         let hashes = records.map { store.hash(of: $0.key) }
         let isTooOld = zip(records, hashes).contains {

@@ -1118,7 +1118,8 @@ extension LocalReplica {
             return .unknown
         }
         let cached = replyCache.reply(to: id)
-        guard let version = max(cached?.version ?? .zero, message.version ?? .zero).nonZero else {
+        let version = max(cached?.version ?? .zero, message.version ?? .zero)
+        guard version != .zero else {
             let isKnown =
                 replyCache.isComplete(after: message.forwardedAt)
                 && hasHistory(at: message.forwardedAt, in: partition, context)
@@ -1141,10 +1142,6 @@ extension LocalReplica {
         store.find(key)?.version == version && version >= promises.provisionalLimit
             ? true : wasStored(version, in: partition, context)
     }
-}
-
-extension GrepvineVersion {
-    fileprivate var nonZero: GrepvineVersion? { self == .zero ? nil : self }
 }
 
 /// Replication of evictions. An owner that evicts notifies the others (rule E1). Following a notice

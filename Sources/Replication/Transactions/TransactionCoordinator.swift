@@ -801,7 +801,7 @@ extension TransactionCoordinator {
         writeCommitRecord(records, changes, of: run, context, replica)
     }
 
-    private static func tooLarge(_ size: Int, limit: Int) -> GrepvineError {
+    static func tooLarge(_ size: Int, limit: Int) -> GrepvineError {
         let cause = "transaction writes \(size) bytes, the limit is \(limit)"
         return GrepvineError(.tooLarge, cause: cause, outcome: .notApplied)
     }
