@@ -6,9 +6,7 @@ package struct SpaceQueryMessage: DecodablePeerMessage, WireStruct {
     package static let layout = WireLayout(Self.init, \.need)
 
     /// The bytes of memory that a transaction waits for, which compression may free.
-    package let need: Int
-
-    init(need: Int = 0) { self.need = need }
+    package var need = 0
 }
 
 /// `spaceReply`: the number of bytes by which the sender's data and its log may still grow.

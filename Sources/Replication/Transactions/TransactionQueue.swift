@@ -68,10 +68,9 @@ package struct TransactionQueue {
     /// Returns a transaction that may start, which counts as running from now on.
     package mutating func takeReady() -> TransactionID? {
         guard let id = light.popFirst() ?? (canStartHeavy ? heavy.popFirst() : nil),
-            var entry = entries[id]
+            let entry = entries[id]
         else { return nil }
-        entry.isRunning = true
-        entries[id] = entry
+        entries[id]?.isRunning = true
         if entry.weight > Self.maxLightWeight { runningWeight += entry.weight }
         return id
     }
@@ -143,9 +142,8 @@ package struct TransactionQueue {
             if lines[slot].ids.capacity > 16 { lines[slot].ids = [] }
             return nil
         }
-        guard position == 0, var entry = entries[next] else { return nil }
-        entry.blockedKeys -= 1
-        entries[next] = entry
-        return entry.blockedKeys == 0 ? next : nil
+        guard position == 0 else { return nil }
+        entries[next]?.blockedKeys -= 1
+        return entries[next]?.blockedKeys == 0 ? next : nil
     }
 }
