@@ -137,28 +137,21 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         {
             setIndexedBytes(max(0, states[number].indexedBytes - size), of: number)
         }
-        guard !states[number].isCold else { return markDeadOnDisk(address, size) }
         let wasMostlyDead = states[number].isMostlyDead
         states[number].deadBytes += size
-        totals.deadBytes += size
-        if !states[number].isOpen {
-            totals.sealedDeadBytes += size
-            if !wasMostlyDead, states[number].isMostlyDead { totals.mostlyDeadCount += 1 }
-            if states[number].deadBytes == states[number].tail {
-                free(number)
-                return true
+        var isEmpty = false
+        if states[number].isCold {
+            totals.coldDeadBytes += size
+            isEmpty = states[number].deadBytes >= states[number].tail
+        } else {
+            totals.deadBytes += size
+            if !states[number].isOpen {
+                totals.sealedDeadBytes += size
+                if !wasMostlyDead, states[number].isMostlyDead { totals.mostlyDeadCount += 1 }
+                isEmpty = states[number].deadBytes == states[number].tail
             }
         }
-        totals.bitmapBytes += states[number].dead.insert(
-            address.offset, capacity: states[number].capacity)
-        return false
-    }
-
-    private mutating func markDeadOnDisk(_ address: RecordAddress, _ size: Int) -> Bool {
-        let number = address.segment
-        states[number].deadBytes += size
-        totals.coldDeadBytes += size
-        guard states[number].deadBytes < states[number].tail else {
+        if isEmpty {
             free(number)
             return true
         }
