@@ -186,8 +186,7 @@ package struct RecordView {
             isStored || !view.isCompressed && (isCopy || !view.isWitness)
         else { return nil }
         guard Slot(of: view.key.bytes).partition == view.partition else { return nil }
-        guard !checkingCRC || view.checksum == RecordWriter.checksum(start, view.contentEnd)
-        else { return nil }
+        guard !checkingCRC || view.hasValidChecksum else { return nil }
         return view
     }
 

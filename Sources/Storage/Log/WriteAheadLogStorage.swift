@@ -173,14 +173,10 @@ extension PersistedSegment {
     /// An iterator over the records of a persisted segment.
     package struct Records: Sequence, IteratorProtocol {
         // Retained so that the records stay mapped.
-        private let segment: MemorySegment
+        fileprivate let segment: MemorySegment
         fileprivate let tail: Int
         fileprivate var corrupt: ArraySlice<Range<Int>>
-        private var offset = 0
-
-        fileprivate init(segment: MemorySegment, tail: Int, corrupt: ArraySlice<Range<Int>>) {
-            (self.segment, self.tail, self.corrupt) = (segment, tail, corrupt)
-        }
+        fileprivate var offset = 0
 
         package mutating func next() -> RecordView? {
             if let range = corrupt.first, range.lowerBound == offset {

@@ -3,13 +3,8 @@ import CLinux
 /// The on-disk byte range of a spilled record, which another thread can load into the page cache.
 package struct ColdValueLocation: Sendable {
     // Retained so that the bytes stay mapped.
-    private let segment: MemorySegment
-    private let range: Range<Int>
-
-    init(segment: MemorySegment, range: Range<Int>) {
-        self.segment = segment
-        self.range = range
-    }
+    let segment: MemorySegment
+    let range: Range<Int>
 
     /// Whether the bytes are in the page cache, so that reading them does not block on the disk.
     package var isResident: Bool {
