@@ -1886,8 +1886,7 @@ extension RecordStore {
 
     private mutating func evictSpilledValues(in partition: Partition) {
         var spilled: [(key: [UInt8], version: GrepvineVersion)] = []
-        index.forEachSlot(in: partition) { slot in
-            let record = segments.bases.record(RecordAddress(slot: slot.pointee))
+        forEachRecord(in: partition) { record in
             guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
                 !record.contentType.isPinned
             else { return }

@@ -26,14 +26,11 @@ struct DemotionScan {
         guard exhaustedAt != segments.nextSerial else { return nil }
         let number = segments.number(current.number, ifSerialIs: current.serial)
         if segments.states[number].awaitsDemotion { return number }
-        var oldest: (number: Int, position: UInt64) = (0, .max)
-        for number in segments.states.indices
-        where !segments.states[number].isOpen && segments.states[number].awaitsDemotion {
-            let position = segments.states[number].queuePosition
-            if position < oldest.position { oldest = (number, position) }
-        }
-        current = (oldest.number, segments.states[oldest.number].serial)
-        if oldest.number == 0 { exhaustedAt = segments.nextSerial }
-        return oldest.number == 0 ? nil : oldest.number
+        let states = segments.states
+        let due = states.indices.lazy.filter { !states[$0].isOpen && states[$0].awaitsDemotion }
+        let oldest = due.min { states[$0].queuePosition < states[$1].queuePosition }
+        current = (oldest ?? 0, states[oldest ?? 0].serial)
+        if oldest == nil { exhaustedAt = segments.nextSerial }
+        return oldest
     }
 }

@@ -58,11 +58,6 @@ struct PartitionKeyIndex {
         return pages + (index & ~(run(of: pages[index]) - 1))
     }
 
-    /// Points `length` consecutive directory entries at `page`.
-    func setRun(_ first: UnsafeMutablePointer<IndexPage>, _ length: Int, to page: IndexPage) {
-        for index in 0..<length { first[index] = page }
-    }
-
     /// Whether the directory may double. Its size is bounded by the key count, even if many hashes
     /// collide.
     var canDouble: Bool { depth < KeyHash.maxDepth && 8 << depth <= count }
@@ -142,12 +137,11 @@ extension KeyIndex {
             lines > old.lines,
             "index page overflow: too many keys of one partition have colliding hashes")
         var new = IndexPage(lines: lines, depth: Int(old.depth))
-        for index in 0..<old.slotCount {
-            guard let slot = old.slots?[index], slot != 0 else { continue }
+        for slot in UnsafeBufferPointer(start: old.slots, count: old.slotCount) where slot != 0 {
             new.insert(slot)
         }
         new.count = old.count
-        table.setRun(page, table.run(of: old), to: new)
+        page.update(repeating: new, count: table.run(of: old))
         old.free()
         return new.bytes - old.bytes
     }
@@ -184,8 +178,8 @@ extension KeyIndex {
             new.0.count = UInt32(counts.0)
             new.1.count = UInt32(counts.1)
         }
-        table.setRun(page, half, to: new.0)
-        table.setRun(page + half, half, to: new.1)
+        page.update(repeating: new.0, count: half)
+        (page + half).update(repeating: new.1, count: half)
         old.free()
         return new.0.bytes + new.1.bytes - old.bytes
     }
