@@ -141,15 +141,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             searchIndexedBytes: segments.totals.indexedBytes,
             evictions: evictor.counts,
             coldBytes: segments.totals.coldBytes - segments.totals.coldDeadBytes,
-            bytesPerKey: bytesPerKey,
             compression: compression, witnesses: counters.totals.witnesses,
             witnessedBytes: counters.totals.witnessedBytes)
-    }
-
-    private var bytesPerKey: Int {
-        let totals = counters.totals
-        guard totals.values > 0 else { return 0 }
-        return (liveBytes - totals.tombstoneBytes) / totals.values + index.pageBytes / index.count
     }
 
     /// Returns a point-in-time snapshot for other threads to read. Each key appears once, in no

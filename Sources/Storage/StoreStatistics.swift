@@ -35,9 +35,6 @@ package struct StoreStatistics: Hashable, Sendable {
     package var evictions: EvictionCounts
     /// The bytes of live records spilled to disk. Only a small stub of each stays in memory.
     package var coldBytes: Int
-    /// The average bytes per live key: its record plus its share of the key index. Tombstones are
-    /// excluded.
-    package var bytesPerKey: Int
     package var compression: CompressionStatistics
     /// The number of live keys that are witnesses, and the bytes of the values that they stand for.
     package var witnesses = 0

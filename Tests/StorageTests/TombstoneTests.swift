@@ -11,6 +11,14 @@ struct TombstoneTests {
         TestStore(memoryLimit: limit, evicts: evicts, pageLines: 32)
     }
 
+    /// The average bytes of a live key: its record and its share of the key index's pages.
+    private static func bytesPerKey(in test: TestStore) -> Int {
+        let statistics = test.statistics
+        let pageBytes = statistics.indexBytes - store().statistics.indexBytes
+        return (statistics.liveBytes - statistics.tombstoneBytes) / statistics.liveKeys
+            + pageBytes / test.store.recordCount
+    }
+
     private static func record(_ number: Int, _ length: Int = 200) -> Record {
         Record(
             key: GrepvineKey("key-\(number)"), version: .at(1),
@@ -96,15 +104,15 @@ struct TombstoneTests {
     func cost() {
         let store = Self.store()
         for number in 0..<1000 { store.merge(Self.record(number)) }
-        let cost = store.statistics.bytesPerKey
+        let cost = Self.bytesPerKey(in: store)
         #expect(cost > 200 && cost < 400)
         for number in 1..<1000 {
             store.merge(.tombstone(GrepvineKey("key-\(number)"), .at(2)))
         }
-        #expect(store.statistics.bytesPerKey <= cost)
+        #expect(Self.bytesPerKey(in: store) <= cost)
         for partition in Partition.all {
             _ = store.purge(partition, behind: HybridTimestamp(rawValue: .max))
         }
-        #expect(store.liveKeys == 1 && store.statistics.bytesPerKey < 2 * cost)
+        #expect(store.liveKeys == 1 && Self.bytesPerKey(in: store) < 2 * cost)
     }
 }

@@ -59,7 +59,7 @@ struct EvictionTests {
         #expect(info.contains("evicted_keys:\(evicted)\r\n"))
         #expect(evicted + test.node.store.liveKeys == 12_000)
         #expect(try #require(metric("memory_allocated_bytes")) <= 4 << 20 + 1 << 17)
-        #expect(test.node.store.statistics.bytesPerKey > 1000)
+        #expect(test.node.store.statistics.liveBytes / test.node.store.liveKeys > 1000)
         #expect(try client.value("CONFIG GET maxmemory-policy") == config("s3fifo"))
     }
 
