@@ -2,9 +2,9 @@ import GrepvineDocuments
 
 /// Parses JSON paths and logical expressions of them, and checks that they are well-typed. Section
 /// numbers refer to RFC 9535.
-struct JSONPathParser {
-    private let scalars: [Unicode.Scalar]
-    private var next = 0
+struct JSONPathParser: ScalarParser {
+    let scalars: [Unicode.Scalar]
+    var next = 0
     private var depth = 0
     private var positions = 0
     /// The number of paths outside filter selectors.
@@ -292,15 +292,7 @@ struct JSONPathParser {
         Array(String(String.UnicodeScalarView(scalars)).utf8)
     }
 
-    private var peek: Unicode.Scalar? { next < scalars.count ? scalars[next] : nil }
-
     private var isAtQuote: Bool { peek == "'" || peek == "\"" }
-
-    private mutating func take(while isIncluded: (Unicode.Scalar) -> Bool) -> String {
-        let run = scalars[next...].prefix(while: isIncluded)
-        next = run.endIndex
-        return String(String.UnicodeScalarView(run))
-    }
 
     /// Moves past a token that begins a level of nesting, if it follows immediately.
     private mutating func open(_ token: String) throws(PatternError) -> Bool {
@@ -318,12 +310,6 @@ struct JSONPathParser {
         depth -= 1
     }
 
-    private mutating func skip(_ scalar: Unicode.Scalar) -> Bool {
-        guard peek == scalar else { return false }
-        next += 1
-        return true
-    }
-
     private mutating func skip(token: String) -> Bool {
         skipSpaces()
         guard scalars[next...].starts(with: token.unicodeScalars) else { return false }
@@ -335,6 +321,4 @@ struct JSONPathParser {
     private mutating func skipSpaces() {
         while skip(" ") || skip("\t") || skip("\n") || skip("\r") {}
     }
-
-    private func failure(_ message: String) -> PatternError { PatternError(message, at: next) }
 }

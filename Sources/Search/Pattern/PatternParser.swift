@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// `\w`, `\d`, `\s`, `\b` and `.` are Unicode-aware, as in ripgrep; `[[:alpha:]]` is ASCII.
 /// Matching is line-oriented, so the line feed is removed from every class, `\A` means `^` and `\z`
 /// means `$`. Capture groups are treated as non-capturing.
-struct PatternParser {
+struct PatternParser: ScalarParser {
     let scalars: [Unicode.Scalar]
     var next = 0
     private(set) var depth = 0
@@ -84,15 +84,12 @@ struct PatternParser {
             skipVerboseSpace()
             guard let scalar = peek, scalar != "|", scalar != ")" else { break }
             // A repetition operator after `\Q…\E` applies only to the last character, as in Perl.
-            var atoms: [RegexAST] = []
             if let quoted = try quotation() {
-                atoms = quoted
+                items += quoted.dropLast()
+                if let last = quoted.last { items.append(try repetitions(of: last)) }
             } else if let item = try atom() {
-                atoms = [item]
+                items.append(try repetitions(of: item))
             }
-            guard let last = atoms.popLast() else { continue }
-            items += atoms
-            items.append(try repetitions(of: last))
         }
         return items.count == 1 ? items[0] : .concatenation(items)
     }
@@ -143,9 +140,7 @@ struct PatternParser {
     private mutating func group() throws(PatternError) -> RegexAST? {
         let start = next - 1
         let outer = flags
-        if skip("?") {
-            guard try !groupPrefix(since: start) else { return nil }
-        }
+        if skip("?"), try groupPrefix(since: start) { return nil }
         try increaseDepth()
         let syntax = try alternation()
         guard skip(")") else { throw PatternError("unclosed group", at: start) }
@@ -295,7 +290,7 @@ struct PatternParser {
         guard let high = try rangeEndpoint(since: start), low <= high else {
             throw PatternError("invalid character class range", at: first)
         }
-        return ScalarSet.withoutSurrogates(low...high)
+        return ScalarSet([low...high]).intersection(.all).ranges
     }
 
     /// Parses one scalar of a class. Returns nil for a set such as `\d`.
@@ -312,11 +307,7 @@ struct PatternParser {
         let start = next
         guard skip(":") else { return nil }
         let isInverted = skip("^")
-        var name = ""
-        while let scalar = peek, ("a"..."z").contains(scalar) {
-            name.unicodeScalars.append(scalar)
-            next += 1
-        }
+        let name = take(while: { ("a"..."z").contains($0) })
         guard skip(":"), skip("]") else {
             next = start
             return nil
@@ -407,8 +398,8 @@ struct PatternParser {
         var name = ""
         if skip("{") {
             if skip("^") { isInverted.toggle() }
-            while let scalar = take(), scalar != "}" { name.unicodeScalars.append(scalar) }
-            guard scalars[next - 1] == "}" else {
+            name = take(while: { $0 != "}" })
+            guard skip("}") else {
                 throw PatternError("unclosed Unicode property name", at: start)
             }
         } else if let scalar = take() {
@@ -419,9 +410,9 @@ struct PatternParser {
         guard let set = UnicodeSets.named(name) else {
             throw PatternError("unknown Unicode property \(name)", at: start)
         }
-        let foldedSet = folded(set)
-        propertyCache[cacheKey] = isInverted ? foldedSet.inverted : foldedSet
-        return isInverted ? foldedSet.inverted : foldedSet
+        let result = isInverted ? folded(set).inverted : folded(set)
+        propertyCache[cacheKey] = result
+        return result
     }
 
     /// Parses an escape that denotes a single scalar.
@@ -450,8 +441,8 @@ struct PatternParser {
         let start = next
         var text = ""
         if skip("{") {
-            while let scalar = take(), scalar != "}" { text.unicodeScalars.append(scalar) }
-            guard scalars[next - 1] == "}" else { throw PatternError("unclosed \\x{", at: start) }
+            text = take(while: { $0 != "}" })
+            guard skip("}") else { throw PatternError("unclosed \\x{", at: start) }
         } else {
             for _ in 0..<digits { if let scalar = take() { text.unicodeScalars.append(scalar) } }
             guard text.unicodeScalars.count == digits else {
@@ -525,18 +516,10 @@ extension PatternParser {
         }
     }
 
-    private var peek: Unicode.Scalar? { next < scalars.count ? scalars[next] : nil }
-
     mutating func take() -> Unicode.Scalar? {
         guard let scalar = peek else { return nil }
         next += 1
         return scalar
-    }
-
-    mutating func skip(_ scalar: Unicode.Scalar) -> Bool {
-        guard peek == scalar else { return false }
-        next += 1
-        return true
     }
 
     private mutating func skipVerboseSpace() {
@@ -553,8 +536,6 @@ extension PatternParser {
     }
 
     private func isDigit(_ scalar: Unicode.Scalar) -> Bool { ("0"..."9").contains(scalar) }
-
-    private func failure(_ message: String) -> PatternError { PatternError(message, at: next) }
 }
 
 extension GrepQuery {
