@@ -1,18 +1,18 @@
 import CVectors
 
 extension UnsafeRawBufferPointer {
-    /// Loads the 16 bytes at `index`, all of which must lie inside the buffer.
+    /// Returns one bit for each line feed in the 16 bytes at `index`, which must lie in the buffer.
     @inline(__always)
-    func vector(at index: Int) -> SIMD16<UInt8> {
-        unsafe loadUnaligned(fromByteOffset: index, as: SIMD16<UInt8>.self)
+    private func lineFeedLanes(at index: Int) -> UInt16 {
+        unsafe grepvine_lanes_between(address(index), 10, 10)
     }
 
     /// Returns the offset of the first line feed in `start..<end`, or `end`.
     func lineFeed(from start: Int, to end: Int) -> Int {
         var index = start
-        let wanted = SIMD16<UInt8>(repeating: 10)
         while index + 16 <= end {
-            if let lane = unsafe (vector(at: index) .== wanted).firstLane { return index + lane }
+            let lanes = unsafe lineFeedLanes(at: index)
+            if lanes != 0 { return index + lanes.trailingZeroBitCount }
             index += 16
         }
         guard index < end, end >= 16 else {
@@ -20,7 +20,7 @@ extension UnsafeRawBufferPointer {
             return index
         }
         // The final block overlaps the bytes before `index`.
-        let lanes = unsafe (vector(at: end - 16) .== wanted).bits >> (index - (end - 16))
+        let lanes = unsafe lineFeedLanes(at: end - 16) >> (index - (end - 16))
         return lanes == 0 ? end : index + lanes.trailingZeroBitCount
     }
 
@@ -73,11 +73,9 @@ extension UnsafeRawBufferPointer {
     /// Returns the start of the line that contains `index`, looking back no further than `start`.
     func lineStart(of index: Int, from start: Int) -> Int {
         var at = index
-        let feed = SIMD16<UInt8>(repeating: 10)
         while at - 16 >= start {
-            if let lane = unsafe (vector(at: at - 16) .== feed).lastLane {
-                return at - 16 + lane + 1
-            }
+            let lanes = unsafe lineFeedLanes(at: at - 16)
+            if lanes != 0 { return at - lanes.leadingZeroBitCount }
             at -= 16
         }
         while at > start, unsafe self[at - 1] != 10 { at -= 1 }
@@ -93,8 +91,9 @@ extension UnsafeRawBufferPointer {
             var lanes = SIMD16<UInt8>.zero
             let stop = Swift.min(end, index + 16 * 255)
             while index + 16 <= stop {
+                let block = unsafe loadUnaligned(fromByteOffset: index, as: SIMD16<UInt8>.self)
                 // A matching lane is all ones, which is -1, so subtracting it adds one.
-                lanes &-= unsafe (vector(at: index) .== feed).bytes
+                lanes &-= unsafe unsafeBitCast(block .== feed, to: SIMD16<UInt8>.self)
                 index += 16
             }
             count += Int(SIMD16<UInt16>(truncatingIfNeeded: lanes).wrappedSum())
@@ -104,37 +103,5 @@ extension UnsafeRawBufferPointer {
             index += 1
         }
         return count
-    }
-}
-
-extension SIMDMask where Storage == SIMD16<Int8> {
-    /// The mask as bytes: 0xff in the lanes that are set, 0 elsewhere.
-    @inline(__always)
-    var bytes: SIMD16<UInt8> { unsafe unsafeBitCast(self, to: SIMD16<UInt8>.self) }
-
-    /// The mask as 16 bits, with the first lane in the lowest.
-    @inline(__always)
-    var bits: UInt32 {
-        // Each lane keeps a bit of its own, and the product sums them in its highest byte.
-        let words = unsafe unsafeBitCast(self, to: SIMD2<UInt64>.self)
-        let low = (words.x.littleEndian & 0x8040_2010_0804_0201) &* 0x0101_0101_0101_0101
-        let high = (words.y.littleEndian & 0x8040_2010_0804_0201) &* 0x0101_0101_0101_0101
-        return UInt32(truncatingIfNeeded: low >> 56 | (high >> 56) << 8)
-    }
-
-    @inline(__always)
-    var firstLane: Int? {
-        let words = unsafe unsafeBitCast(self, to: SIMD2<UInt64>.self)
-        if words.x != 0 { return words.x.littleEndian.trailingZeroBitCount / 8 }
-        if words.y != 0 { return 8 + words.y.littleEndian.trailingZeroBitCount / 8 }
-        return nil
-    }
-
-    @inline(__always)
-    var lastLane: Int? {
-        let words = unsafe unsafeBitCast(self, to: SIMD2<UInt64>.self)
-        if words.y != 0 { return 15 - words.y.littleEndian.leadingZeroBitCount / 8 }
-        if words.x != 0 { return 7 - words.x.littleEndian.leadingZeroBitCount / 8 }
-        return nil
     }
 }
