@@ -82,61 +82,25 @@ struct ScalarSet: Hashable, Sendable {
         var gaps: [ClosedRange<UInt32>] = []
         gaps.reserveCapacity(ranges.count + 2)
         var next: UInt32 = 0
-        func close(before bound: UInt32) {
-            guard bound > next else { return }
-            let gap = next...(bound - 1)
-            if gap.overlaps(0xd800...0xdfff) {
-                gaps += Self.withoutSurrogates(gap)
-            } else {
-                gaps.append(gap)
-            }
-        }
         for range in ranges {
-            close(before: range.lowerBound)
+            if next < range.lowerBound { gaps.append(next...range.lowerBound - 1) }
             next = range.upperBound + 1
         }
-        close(before: 0x11_0000)
-        return ScalarSet(ascending: gaps)
+        if next <= 0x10_ffff { gaps.append(next...0x10_ffff) }
+        return ScalarSet(ascending: gaps).intersection(.all)
     }
 
     func intersection(_ other: ScalarSet) -> ScalarSet {
-        if ranges.count > 8 * other.ranges.count { return other.intersection(self) }
-        if other.ranges.count > 8 * ranges.count { return clipped(by: other) }
+        // Each range of the smaller set costs one binary search in the larger.
+        if ranges.count > other.ranges.count { return other.intersection(self) }
         var shared: [ClosedRange<UInt32>] = []
-        var left = 0
-        var right = 0
-        while left < ranges.count, right < other.ranges.count {
-            let low = max(ranges[left].lowerBound, other.ranges[right].lowerBound)
-            let high = min(ranges[left].upperBound, other.ranges[right].upperBound)
-            if low <= high { shared.append(low...high) }
-            if ranges[left].upperBound < other.ranges[right].upperBound {
-                left += 1
-            } else {
-                right += 1
+        for range in ranges {
+            for overlap in other.ranges(touching: range) {
+                shared.append(overlap.clamped(to: range))
             }
         }
         return ScalarSet(ascending: shared)
     }
 
-    /// Intersects with a set that has many more ranges, using binary search instead of a linear
-    /// merge.
-    private func clipped(by other: ScalarSet) -> ScalarSet {
-        ScalarSet(
-            ascending: ranges.flatMap { range in
-                other.ranges(touching: range).map { $0.clamped(to: range) }
-            })
-    }
-
     func subtracting(_ other: ScalarSet) -> ScalarSet { intersection(other.inverted) }
-
-    static func withoutSurrogates(_ range: ClosedRange<UInt32>) -> [ClosedRange<UInt32>] {
-        var parts: [ClosedRange<UInt32>] = []
-        if range.lowerBound < 0xd800 {
-            parts.append(range.lowerBound...min(range.upperBound, 0xd7ff))
-        }
-        if range.upperBound > 0xdfff {
-            parts.append(max(range.lowerBound, 0xe000)...range.upperBound)
-        }
-        return parts
-    }
 }

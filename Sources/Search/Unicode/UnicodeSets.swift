@@ -119,20 +119,9 @@ enum UnicodeSets {
     /// planes 4 to 13 are unassigned, plane 14 has only tags and variation selectors at its start,
     /// and planes 15 and 16 are for private use, which no set built here includes.
     static func scan(_ holds: (Unicode.Scalar.Properties) -> Bool) -> ScalarSet {
-        var ranges: [ClosedRange<UInt32>] = []
-        var start: UInt32?
-        for span in spans {
-            for value in span {
-                let isMember = Unicode.Scalar(value).map { holds($0.properties) } ?? false
-                if isMember, start == nil { start = value }
-                if !isMember, let first = start {
-                    ranges.append(first...(value - 1))
-                    start = nil
-                }
-            }
-            if let first = start { ranges.append(first...span.upperBound) }
-            start = nil
+        let members = spans.joined().filter { value in
+            Unicode.Scalar(value).map { holds($0.properties) } ?? false
         }
-        return ScalarSet(ranges)
+        return ScalarSet(members.map { $0...$0 })
     }
 }
