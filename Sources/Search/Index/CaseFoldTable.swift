@@ -30,7 +30,8 @@ struct CaseFoldTable: Sendable {
     private init() {
         var pages = [UInt32](repeating: 0, count: 256)
         var pageOfBlock = [UInt16](repeating: 0, count: Int(Self.end >> 8))
-        for (scalar, canonical) in Self.pairs() {
+        let nul: (UInt32, UInt32) = (0, 10)
+        for (scalar, canonical) in [nul] + Self.pairs() {
             let block = Int(scalar >> 8)
             if pageOfBlock[block] == 0 {
                 pageOfBlock[block] = UInt16(pages.count >> 8)
@@ -48,14 +49,8 @@ struct CaseFoldTable: Sendable {
 
     /// Returns each scalar that has case variants with its canonical scalar, in ascending order.
     private static func pairs() -> [(UInt32, UInt32)] {
-        var canonicalScalars: [UInt32: UInt32] = [0: 10]
-        for value in UInt32(0x41)..<end where canonicalScalars[value] == nil {
-            guard let scalar = Unicode.Scalar(value), scalar.properties.changesWhenCaseMapped
-            else { continue }
-            let equivalents = CaseFolding.closure(of: ScalarSet(value)).ranges.flatMap { Array($0) }
-            let canonical = equivalents.first { (0x61...0x7a).contains($0) } ?? equivalents[0]
-            for member in equivalents { canonicalScalars[member] = canonical }
+        CaseFolding.orbits.map { orbit in
+            (orbit.scalar, orbit.equals.first { (0x61...0x7a).contains($0) } ?? orbit.equals[0])
         }
-        return canonicalScalars.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 }

@@ -9,7 +9,7 @@ import GrepvineDistCore
 enum CaseFolding {
     /// Each scalar that has case variants, in ascending order, with its equivalence class (RE2's
     /// "orbit"), which includes the scalar itself.
-    private static let orbits: [(scalar: UInt32, equals: [UInt32])] = makeOrbits()
+    static let orbits: [(scalar: UInt32, equals: [UInt32])] = makeOrbits()
 
     /// Returns `set` together with all case variants of its members.
     static func closure(of set: ScalarSet) -> ScalarSet {
