@@ -36,8 +36,8 @@ struct LineFinder: Sendable {
     private(set) var significantEscapes: SignificantEscapes
     private let automaton: GlushkovNFA
     /// The lazy DFA, or nil if the search strategy never needs it.
-    private var dfa: LazyDFA?
-    private var nfa: BitParallelNFA?
+    private(set) var dfa: LazyDFA?
+    private(set) var nfa: BitParallelNFA?
     private var spanFinder: MatchSpanFinder?
     /// The number of false candidates that the prefilter reported in `prefilteredBytes` bytes. A
     /// prefilter that reports most lines only costs time and is bypassed.
@@ -57,19 +57,6 @@ struct LineFinder: Sendable {
         }
     }
 
-    /// Work counters of the automata, for tests of the complexity bounds.
-    struct Work: Hashable, Sendable {
-        var dfa = LazyDFA.Work()
-        var simulatedScalars = 0
-        var hasGivenUp = false
-    }
-
-    var work: Work {
-        Work(
-            dfa: dfa?.work ?? .init(), simulatedScalars: nfa?.scalars ?? 0,
-            hasGivenUp: hasGivenUp)
-    }
-
     /// A cache that has been flushed keeps its capacity.
     var cacheBytes: Int {
         let forward = dfa.map { $0.work.flushes > 0 ? $0.maxCacheBytes : $0.cacheBytes }
@@ -82,14 +69,7 @@ struct LineFinder: Sendable {
     /// Whether the lazy DFA has been abandoned for the slower NFA.
     var hasGivenUp: Bool { dfa?.hasGivenUp ?? false }
 
-    /// A callback that is polled periodically, also within a document, and returns true to stop the
-    /// search.
-    var shouldStop: (() -> Bool)? {
-        get { poller.shouldStop }
-        set { poller.shouldStop = newValue }
-    }
-
-    /// Whether `shouldStop` returned true. Results since then are incomplete.
+    /// Whether `poller.shouldStop` returned true. Results since then are incomplete.
     var isStopped: Bool { poller.isStopped }
 
     mutating func pollStop() -> Bool {

@@ -22,7 +22,7 @@ package struct LineMatcher: Sendable {
     /// The builder of the query's fields, which the caller applies to each hit; nil if it has none.
     package let projection: JSONProjection?
     /// The pagination position, if earlier pages returned part of the current document.
-    private var position: (line: Int, matchingLines: Int)?
+    private var position: GrepPosition?
     /// The lines found in the current document, as a block of `HitLineCodec`.
     private var block: [UInt8] = []
     /// The lines to restore in the hit of the current document.
@@ -45,8 +45,8 @@ package struct LineMatcher: Sendable {
     /// A callback that is polled periodically, also within a document, and returns true to stop the
     /// search. The caller must reset it to nil before its own call returns.
     package var shouldStop: (() -> Bool)? {
-        get { finder.shouldStop }
-        set { finder.shouldStop = newValue }
+        get { finder.poller.shouldStop }
+        set { finder.poller.shouldStop = newValue }
     }
 
     /// Whether `shouldStop` returned true. The results for the last document are then incomplete
@@ -131,7 +131,7 @@ package struct LineMatcher: Sendable {
     ) -> Bool {
         // The filter runs before any line is collected, and parses the document at most once.
         guard hasPassedFilter || !hasFilter || hasMatch(in: document) else { return false }
-        self.position = unsafe Self.progress(in: key, at: position)
+        if let position, unsafe key.elementsEqual(position.key.bytes) { self.position = position }
         defer { self.position = nil }
         let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }
         guard var totals, !isStopped else { return false }
@@ -156,28 +156,14 @@ package struct LineMatcher: Sendable {
         return hits.first
     }
 
-    /// Returns how much of a document earlier pages returned, or nil if they ended elsewhere.
-    private static func progress(in key: UnsafeRawBufferPointer, at position: GrepPosition?)
-        -> (line: Int, matchingLines: Int)?
-    {
-        guard let position, unsafe key.elementsEqual(position.key.bytes) else { return nil }
-        return (position.line, position.matchingLines)
-    }
-
-    var work: LineFinder.Work { finder.work }
-
     /// Polls `shouldStop` now, for a caller that does much work between searches of short texts.
     package mutating func pollStop() -> Bool { finder.pollStop() }
 
-    private var maxHits: Int { maxHits(afterLines: position?.matchingLines ?? 0) }
+    private var maxHits: Int { maxHits(after: position) }
 
     /// Returns the maximum number of hit lines to find in one document, of which earlier pages
     /// returned the lines up to `position`.
     package func maxHits(after position: GrepPosition?) -> Int {
-        maxHits(afterLines: position?.matchingLines ?? 0)
-    }
-
-    private func maxHits(afterLines returned: Int) -> Int {
         switch query.output {
         case .keys, .keysWithoutMatch: min(1, query.limitPerDocument ?? 1)
         case .lineCounts, .matchCounts: query.limitPerDocument ?? .max
@@ -185,7 +171,7 @@ package struct LineMatcher: Sendable {
             // Find one hit more than the page limit, because the reply says whether more hits
             // exist.
             min(
-                max(0, (query.limitPerDocument ?? .max) - returned),
+                max(0, (query.limitPerDocument ?? .max) - (position?.matchingLines ?? 0)),
                 query.limit.map { $0 == .max ? $0 : $0 + 1 } ?? .max)
         }
     }
@@ -212,10 +198,15 @@ package struct LineMatcher: Sendable {
     private mutating func search(_ bytes: UnsafeRawBufferPointer) -> HitList.Totals? {
         var hit = HitList.Totals(matchingLines: 0)
         if !block.isEmpty { block.removeAll(keepingCapacity: true) }
-        switch query.binary {
-        case .text: _ = unsafe find(in: bytes, &hit)
-        case .skip: unsafe findUpToNUL(in: bytes, &hit)
-        case .report, .splitAtNUL: unsafe findAroundNUL(in: bytes, &hit)
+        // Most documents do not match, so check that before scanning for a NUL byte.
+        if query.binary == .skip, query.output != .keysWithoutMatch, unsafe !hasHit(bytes) {
+            return nil
+        }
+        switch unsafe query.binary == .text ? nil : BinaryDetectionCutoff.firstNUL(in: bytes) {
+        case nil: _ = unsafe find(in: bytes, &hit)
+        case let offset? where query.binary == .skip:
+            unsafe findUpToNUL(at: offset, in: bytes, &hit)
+        case let offset?: unsafe findAroundNUL(at: offset, in: bytes, &hit)
         }
         if position != nil, query.output == .lines, block.isEmpty { return nil }
         return hit.matchingLines > 0 ? hit : nil
@@ -268,17 +259,10 @@ extension LineMatcher {
     /// `BinaryDetectionCutoff`). Lines found until then are reported with the NUL's offset. Count
     /// and key outputs omit such a document, because a partial count would be wrong.
     private mutating func findUpToNUL(
-        in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
+        at offset: Int, in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
     ) {
-        // Most documents do not match, so check that before scanning for a NUL byte.
-        if query.output != .keysWithoutMatch, unsafe !hasHit(bytes) { return }
-        guard let offset = unsafe BinaryDetectionCutoff.firstNUL(in: bytes) else {
-            _ = unsafe find(in: bytes, &hit)
-            return
-        }
         let cutoff = unsafe cutoff(of: offset, in: bytes)
-        let reachedEnd = unsafe find(
-            in: UnsafeRawBufferPointer(rebasing: bytes[..<cutoff.searchedEnd]), &hit)
+        let reachedEnd = unsafe find(in: bytes.part(0..<cutoff.searchedEnd), &hit)
         guard reachedEnd else { return }
         hit.binaryOffset = offset
         if query.output != .lines { hit.matchingLines = 0 }
@@ -286,12 +270,8 @@ extension LineMatcher {
 
     /// Searches the document with NUL bytes treated as line terminators.
     private mutating func findAroundNUL(
-        in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
+        at offset: Int, in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
     ) {
-        guard let offset = unsafe BinaryDetectionCutoff.firstNUL(in: bytes) else {
-            _ = unsafe find(in: bytes, &hit)
-            return
-        }
         let lines = unsafe bytes.map { $0 == 0 ? 10 : $0 }
         unsafe lines.withUnsafeBytes { lines in
             guard query.output == .lines, query.binary == .report else {
@@ -299,8 +279,7 @@ extension LineMatcher {
                 return
             }
             let cutoff = unsafe cutoff(of: offset, in: bytes)
-            let reachedEnd = unsafe find(
-                in: UnsafeRawBufferPointer(rebasing: lines[..<cutoff.searchedEnd]), &hit)
+            let reachedEnd = unsafe find(in: lines.part(0..<cutoff.searchedEnd), &hit)
             guard reachedEnd else { return }
             let rest = unsafe UnsafeRawBufferPointer(rebasing: lines[cutoff.searchedEnd...])
             if hit.matchingLines == 0, unsafe hasHit(rest) { hit.matchingLines = 1 }
@@ -317,8 +296,7 @@ extension LineMatcher {
         let context = query.output == .lines ? max(query.contextBefore, query.contextAfter) : 0
         guard context > 0 else { return unsafe BinaryDetectionCutoff(of: offset, in: bytes) }
         var collector = LineCollector(query, maxBytes: maxHitBytes)
-        unsafe collector.collect(
-            UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
+        unsafe collector.collect(bytes.part(0..<offset), upTo: maxHits, &finder)
         return unsafe BinaryDetectionCutoff(
             of: offset, in: bytes, context: context, visited: collector.lineEnds)
     }

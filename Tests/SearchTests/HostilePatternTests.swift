@@ -218,3 +218,10 @@ extension MatchSpanFinder {
         return line.withUnsafeBytes { spans(in: $0, from: 0, to: $0.count, &poller) }
     }
 }
+
+extension LineMatcher {
+    /// The work counters of the automata.
+    var work: (dfa: LazyDFA.Work, simulatedScalars: Int, hasGivenUp: Bool) {
+        (finder.dfa?.work ?? LazyDFA.Work(), finder.nfa?.scalars ?? 0, finder.hasGivenUp)
+    }
+}

@@ -42,8 +42,6 @@ struct ReverseReachabilityDFA: Sendable {
     private var successors: [UInt64]
     /// The state at the end of a line, where no scalar is left to consume.
     private var lineEnd: UInt32 = 0
-    /// The number of states built so far, for tests of the complexity bounds.
-    private(set) var work = 0
 
     init(_ automaton: GlushkovNFA) {
         masks = PositionMasks(automaton)
@@ -92,7 +90,6 @@ struct ReverseReachabilityDFA: Sendable {
             cache[state] = id
             table.append(contentsOf: repeatElement(Self.none, count: stride))
         }
-        work += 1
         positions += state.positions
         kinds.append(1 << UInt8(state.kind.rawValue))
         matchStarts.append(matchStarts(of: state))

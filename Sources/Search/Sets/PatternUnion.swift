@@ -153,11 +153,11 @@ extension LineFinder {
     fileprivate mutating func matchOffsets(in text: [UInt8]) -> [Int]? {
         guard !hasGivenUp else { return nil }
         var polls = 3 + 2 * text.count / CancellationPoller.pollInterval
-        shouldStop = {
+        poller.shouldStop = {
             polls -= 1
             return polls == 0
         }
-        defer { shouldStop = nil }
+        defer { poller.shouldStop = nil }
         var (offsets, start): ([Int], Int) = ([], 0)
         while start < text.count {
             start = unsafe text.withUnsafeBytes {
