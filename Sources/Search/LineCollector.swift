@@ -53,7 +53,7 @@ struct LineCollector {
             pendingContext = contextAfter
         }
         while pendingContext > 0, index < bytes.count, block.count <= maxBytes {
-            unsafe addTrailing(of: bytes, isPastLimit: hits == limit, &finder)
+            unsafe addContext(of: bytes, isPastLimit: hits == limit, &finder)
             pendingContext -= 1
         }
     }
@@ -83,22 +83,16 @@ struct LineCollector {
         shownContextEnd = skipLines(contextAfter, from: index)
     }
 
-    /// Adds one context line after a hit. Once the maximum number of hits is reached, a context
-    /// line that matches is marked as a match but not counted.
-    private mutating func addTrailing(
-        of bytes: UnsafeRawBufferPointer, isPastLimit: Bool, _ finder: inout LineFinder
-    ) {
-        guard isPastLimit else { return unsafe addContext(of: bytes, &finder) }
-        let end = unsafe bytes.lineFeed(from: index, to: bytes.count)
-        let isMatch = unsafe finder.matches(bytes, lineFrom: index, to: end)
-        unsafe add(index..<end, of: bytes, isMatch: isMatch != hitLines.isInverted, &finder)
-    }
-
+    /// Adds one context line. Once the maximum number of hits is reached, a context line that
+    /// matches is marked as a match but not counted.
     private mutating func addContext(
-        of bytes: UnsafeRawBufferPointer, _ finder: inout LineFinder
+        of bytes: UnsafeRawBufferPointer, isPastLimit: Bool = false, _ finder: inout LineFinder
     ) {
         let end = unsafe bytes.lineFeed(from: index, to: bytes.count)
-        unsafe add(index..<end, of: bytes, isMatch: false, &finder)
+        let isMatch =
+            unsafe isPastLimit
+            && finder.matches(bytes, lineFrom: index, to: end) != hitLines.isInverted
+        unsafe add(index..<end, of: bytes, isMatch: isMatch, &finder)
     }
 
     /// Appends a line. Match ranges are computed only for lines that have them: hits, or the
