@@ -44,15 +44,9 @@ struct GlushkovNFA: Sendable {
     init(_ syntax: RegexAST) throws(PatternError) {
         hasWordAssertions = syntax.hasWordAssertions
         let thompson = try ThompsonNFA(syntax)
-        var table = PositionTable(thompson, splits: hasWordAssertions)
+        let table = PositionTable(thompson, splits: hasWordAssertions)
         sets = table.sets
         setOfPosition = table.setOfPosition
-        try connect(thompson, &table)
-    }
-
-    private mutating func connect(
-        _ thompson: ThompsonNFA, _ table: inout PositionTable
-    ) throws(PatternError) {
         var closure = EpsilonClosure(nodes: thompson.nodes.count)
         let first = closure.targets(from: thompson.start, in: thompson)
         startTransitions = CharacterKind.allCases.map { kind in

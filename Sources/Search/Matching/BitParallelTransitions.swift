@@ -86,7 +86,9 @@ struct BitParallelTransitions: Sendable {
         var known: [[MaskWord]: Int32] = [:]
         var sources: [[UInt64]] = []
         for (position, targets) in targets.enumerated() where !targets.isEmpty {
-            let maskWords = Self.maskWords(of: targets)
+            var reached = Array(repeating: UInt64(0), count: words)
+            for target in targets { reached.insert(target) }
+            let maskWords = Self.maskWords(of: reached)
             let jump = known[maskWords] ?? Int32(jumps.count)
             if jump == jumps.count {
                 known[maskWords] = jump
@@ -120,17 +122,6 @@ struct BitParallelTransitions: Sendable {
         set.enumerated().filter { $0.element != 0 }.map {
             MaskWord(word: $0.offset, bits: $0.element)
         }
-    }
-
-    private static func maskWords(of positions: [Int]) -> [MaskWord] {
-        var maskWords: [MaskWord] = []
-        for position in positions.sorted() {
-            if maskWords.last?.word != position / 64 {
-                maskWords.append(MaskWord(word: position / 64, bits: 0))
-            }
-            maskWords[maskWords.count - 1].bits |= 1 << UInt64(position % 64)
-        }
-        return maskWords
     }
 
     /// Adds the successors of the NFA states in `current` to `following`, and returns a count of

@@ -76,22 +76,16 @@ struct LazyDFA: Sendable {
 
     /// Finds the first match in `start..<end`. `start` must be a line start, and `end` the end of a
     /// line or of the text. Returns `.none` if the search was stopped.
+    ///
+    /// - Parameter state: The state reached at `start`, which may then be in the middle of a line.
     mutating func firstMatch(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
-        _ poller: inout CancellationPoller
-    ) -> Outcome {
-        unsafe firstMatch(in: bytes, from: start, state: lineStart, to: end, &poller)
-    }
-
-    /// Finds the first match starting in the middle of a line, from the state reached at `start`.
-    mutating func firstMatch(
-        in bytes: UnsafeRawBufferPointer, from start: Int, state: UInt32, to end: Int,
+        in bytes: UnsafeRawBufferPointer, from start: Int, state: UInt32? = nil, to end: Int,
         _ poller: inout CancellationPoller
     ) -> Outcome {
         guard start < end else { return .none }
         guard !hasGivenUp else { return .gaveUp(start) }
         var index = start
-        var current = state
+        var current = state ?? lineStart
         var progress = start
         while true {
             var next = unsafe run(bytes, &index, end, &current)
@@ -167,7 +161,10 @@ struct LazyDFA: Sendable {
         }
         if cacheBytes > maxCacheBytes || isThrashing {
             guard !isThrashing, work.flushes < Self.flushLimit else {
-                giveUp()
+                hasGivenUp = true
+                table = []
+                sets = []
+                cache = [:]
                 return nil
             }
             work.flushes += 1
@@ -191,20 +188,12 @@ struct LazyDFA: Sendable {
         (work.states > 2000 && work.states * 64 > work.bytes)
             || (work.nfaSteps > 1 << 22 && work.nfaSteps > 8 * work.bytes)
     }
-
-    private mutating func giveUp() {
-        hasGivenUp = true
-        table = []
-        sets = []
-        cache = [:]
-    }
 }
 
 /// Runs the DFA over four parts of a text, called lanes, in one interleaved loop. Each table lookup
 /// depends on the previous one, so four independent lookups take about as long as one.
 extension LazyDFA {
-    /// The minimum text size in bytes that is worth splitting into four lanes, which the DFA
-    /// searches in one interleaved loop.
+    /// The minimum text size in bytes that is worth splitting into lanes.
     static let minBytesForLanes = 1024
     /// The maximum number of bytes split at a time into four lanes for interleaved search. Matches
     /// are returned in order, so this bounds the delay for a caller that needs only a few lines.
@@ -224,8 +213,7 @@ extension LazyDFA {
         while unsafe any(runInterleaved(bytes, &lanes)) {
             for lane in 0..<4 {
                 guard unsafe step(&lanes, lane, bytes, &found) else { return false }
-                // Flushing the DFA's state cache invalidates the state IDs held by the other lanes
-                // (the parts of the text searched alongside this one).
+                // Flushing the cache invalidates the state IDs held by the other lanes.
                 if work.flushes != epoch { break }
             }
             if work.flushes != epoch { break }
@@ -380,8 +368,7 @@ extension LazyDFA {
     }
 }
 
-/// The current offset, end offset and DFA state of each of the four lanes, the parts of a text that
-/// are searched in one interleaved loop.
+/// The current offset, end offset and DFA state of each of the four lanes.
 private struct DFALaneStates {
     var index: SIMD4<Int>
     var end: SIMD4<Int>

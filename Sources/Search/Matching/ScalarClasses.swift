@@ -85,11 +85,6 @@ struct ScalarClasses: Sendable {
             return ClassifiedScalar(scalarClass: Self.none, kind: .lineEdge, length: 0)
         }
         var first = index - 1
-        let byte = unsafe bytes[first]
-        if byte < 0x80 {
-            let scalarClass = Int(ascii[Int(byte)])
-            return ClassifiedScalar(scalarClass: scalarClass, kind: kinds[scalarClass], length: 1)
-        }
         while first > start, index - first < 4, unsafe bytes[first] & 0xc0 == 0x80 { first -= 1 }
         let last = unsafe classify(in: bytes, at: first, end: index)
         return last.length == index - first
