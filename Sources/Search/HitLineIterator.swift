@@ -67,8 +67,7 @@ struct HitLineIterator {
     /// Searches some more lines, and leaves an offset in each matching one in `spareOffsets`.
     private mutating func searchBatch(in bytes: UnsafeRawBufferPointer, _ finder: inout LineFinder)
     {
-        var offsets: [Int] = []
-        swap(&offsets, &finder.spareOffsets)
+        var offsets = exchange(&finder.spareOffsets, with: [])
         if !offsets.isEmpty { offsets.removeAll(keepingCapacity: true) }
         searchedEnd = unsafe finder.appendMatches(in: bytes, from: searchedEnd, to: &offsets)
         swap(&offsets, &finder.spareOffsets)

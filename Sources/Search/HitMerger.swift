@@ -153,11 +153,7 @@ package struct HitMerger: Sendable {
     }
 
     private mutating func enqueue(_ index: Int) {
-        var (low, high) = (0, order.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if compare(order[middle], index) > 0 { low = middle + 1 } else { high = middle }
-        }
+        let low = order.indices.partitionPoint { compare(order[$0], index) > 0 }
         order.append(index)
         for position in (low..<order.count - 1).reversed() { order.swapAt(position, position + 1) }
     }

@@ -11,11 +11,10 @@ package struct KeySelector: Sendable {
     private let needsMatch: Bool
 
     package init(_ query: GrepQuery) {
-        var globs: [(pattern: ArraySlice<UInt8>, excludes: Bool)] = []
-        for text in query.filter.globs {
+        globs = query.filter.globs.map { text in
             let bytes = Array(text.utf8)
             let excludes = bytes.first == UInt8(ascii: "!")
-            globs.append((pattern: bytes[(excludes ? 1 : 0)...], excludes: excludes))
+            return (pattern: bytes[(excludes ? 1 : 0)...], excludes: excludes)
         }
         let needsMatch = globs.contains { !$0.excludes }
         // The prefixes `@` and `@d` are meant for names, although all other databases begin so.
@@ -24,7 +23,6 @@ package struct KeySelector: Sendable {
             needsMatch || isNamePrefix ? DatabaseKeyPrefix.number(of: query.keyPrefix) : nil
         prefix = query.keyPrefix
         database = query.database ?? implied
-        self.globs = globs
         self.needsMatch = needsMatch
     }
 

@@ -67,8 +67,7 @@ package struct IndexInput {
 
     /// Removes the records and returns them in key order.
     mutating func takeSorted() -> [Entry] {
-        var sorted: [Entry] = []
-        swap(&sorted, &entries)
+        var sorted = exchange(&entries, with: [])
         for index in sorted.indices {
             sorted[index].high = keyBytes(of: sorted[index], 0..<8)
             sorted[index].low = UInt32(keyBytes(of: sorted[index], 8..<12))
@@ -83,8 +82,7 @@ package struct IndexInput {
 
     private func key(of entry: Entry) -> UnsafeRawBufferPointer {
         let start = Int(entry.keyStart)
-        return unsafe UnsafeRawBufferPointer(
-            rebasing: segment[start..<start + Int(entry.keyLength)])
+        return unsafe segment.part(start..<start + Int(entry.keyLength))
     }
 
     /// Returns bytes of a key, counted from the end of the common prefix, as a big-endian number.

@@ -128,8 +128,7 @@
                     let text = decompress(Int(entry.record))
                     ranges = unsafe text.withUnsafeBytes { unsafe self.slices(of: $0) }
                 } else {
-                    ranges = unsafe self.slices(
-                        of: UnsafeRawBufferPointer(rebasing: segment[value]))
+                    ranges = unsafe self.slices(of: segment.part(value))
                 }
                 for slice in ranges {
                     slices.append(Block(slice, of: entry))

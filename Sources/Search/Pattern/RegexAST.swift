@@ -188,11 +188,10 @@ struct AdjacentCharacterKinds: OptionSet, Hashable, Sendable {
     /// Creates the set of kinds that can follow a character of kind `before` such that `looks` hold
     /// between them.
     init(after before: CharacterKind, where looks: LookAroundSet) {
-        var kinds: AdjacentCharacterKinds = []
+        self.init(rawValue: 0)
         for kind in CharacterKind.allCases where looks.hold(before: before, after: kind) {
-            kinds.insert(AdjacentCharacterKinds(kind))
+            insert(AdjacentCharacterKinds(kind))
         }
-        self = kinds
     }
 
     func contains(_ kind: CharacterKind) -> Bool { rawValue >> UInt8(kind.rawValue) & 1 == 1 }
