@@ -35,14 +35,7 @@ package struct JSONPath: Sendable {
     /// The comparison to apply, or nil to test only that the path exists.
     package let condition: Condition?
 
-    package struct Condition: Sendable {
-        package let comparison: Comparison
-        package let value: JSONScalar
-
-        package init(comparison: Comparison, value: JSONScalar) {
-            (self.comparison, self.value) = (comparison, value)
-        }
-    }
+    package typealias Condition = (comparison: Comparison, value: JSONScalar)
 
     /// The maximum number of steps (selectors) in a path. The matcher tracks them in a 64-bit set,
     /// one bit per step.

@@ -74,7 +74,7 @@ package struct JSONFilter: Sendable {
             return link(right, ifTrue, ifFalse).flatMap { link(left, ifTrue, $0) }
         case .exists(let query): path = query.onePassPath()
         case .comparison(.query(let query), let comparison, .literal(let value)):
-            path = query.onePassPath(JSONPath.Condition(comparison: comparison, value: value))
+            path = query.onePassPath((comparison: comparison, value: value))
         case .regex(.query(let query), let regex): (path, search) = (query.onePassPath(), regex)
         case .comparison, .regex, .computedRegex: path = nil
         }
