@@ -32,7 +32,7 @@ struct CommandArguments {
     /// Throws unless the arguments after the command name form pairs, such as key and value.
     func requirePairs() throws(CommandFailure) {
         guard count % 2 == 1 else {
-            throw CommandFailure(text: "ERR wrong number of arguments for '\(name)' command")
+            throw .error("ERR wrong number of arguments for '\(name)' command")
         }
     }
 

@@ -14,6 +14,11 @@ package struct CommandFailure: Error {
 
     var reply: CommandReply { .error(text, code) }
 
+    /// The failure whose reply is this error. The text begins with a prefix such as `ERR`.
+    package static func error(_ text: String, _ code: CommandReply.ErrorCode = .other) -> Self {
+        Self(text: text, code)
+    }
+
     static let missingInput = {
         var failure = CommandFailure(text: "ERR the command needs data that is not loaded yet")
         failure.isMissingInput = true

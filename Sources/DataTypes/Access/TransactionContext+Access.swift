@@ -30,7 +30,7 @@ extension TransactionContext {
     ) throws(CommandFailure) -> Result {
         let scope = permissions?.rights.scope(for: CommandDefinition.rule(of: command))
         let glob = RedisGlob.simplified(pattern)
-        if let text = RedisGlob.lengthError(glob) { throw CommandFailure(text: text) }
+        if let text = RedisGlob.lengthError(glob) { throw .error(text) }
         let id = VisibleKeys.ID(selection: .matching(glob, database: database), command: command)
         var listing: VisibleKeys
         if let known = visibleListings.removeValue(forKey: id) {

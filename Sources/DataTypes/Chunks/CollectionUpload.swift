@@ -92,7 +92,7 @@ extension AtomicCommand {
         } else {
             // Appending can create chunks, whose keys are longer than the collection's.
             guard context.allowsChunks else {
-                throw CommandFailure(text: "ERR the key is too long for an upload in parts")
+                throw .error("ERR the key is too long for an upload in parts")
             }
             guard let old = value, old.contentType.unchunked == type,
                 old.uploadCheckpoint == (try arguments.count(3))

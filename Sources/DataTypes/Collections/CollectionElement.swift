@@ -130,7 +130,7 @@ extension AtomicCommand {
         { (value, arguments, context) throws(CommandFailure) in
             let table = try TableValue(value, type, context)
             guard let cursor = UInt64(exactly: try arguments.integer(1)) else {
-                throw CommandFailure(text: "ERR invalid cursor")
+                throw .error("ERR invalid cursor")
             }
             var (glob, count, hasValues): ([UInt8]?, Int, Bool) = (nil, 10, type != .set)
             var index = 2
@@ -145,7 +145,7 @@ extension AtomicCommand {
                 }
                 index += 2
             }
-            if let text = glob.flatMap(RedisGlob.lengthError) { throw CommandFailure(text: text) }
+            if let text = glob.flatMap(RedisGlob.lengthError) { throw .error(text) }
             let page = try table.page(from: NameHashSortKey(number: cursor), count: count)
             var found: [CommandReply] = []
             for element in page.elements
@@ -188,8 +188,7 @@ extension AtomicCommand {
     private static func randomCount(_ arguments: CommandArguments) throws(CommandFailure) -> Int {
         let count = try arguments.count(1)
         guard count >= -maxRandomCount else {
-            throw CommandFailure(
-                text: "ERR value is out of range, the minimum is \(-maxRandomCount)")
+            throw .error("ERR value is out of range, the minimum is \(-maxRandomCount)")
         }
         return count
     }

@@ -119,10 +119,10 @@ extension AtomicCommand {
             guard let step = Double(decimal: try arguments[2]) else { throw .notFloat }
             let text = field?.value ?? [48]
             guard let old = Double(decimal: text) else {
-                throw CommandFailure(text: "ERR hash value is not a float")
+                throw .error("ERR hash value is not a float")
             }
             guard (old + step).isFinite else {
-                throw CommandFailure(text: "ERR increment would produce NaN or Infinity")
+                throw .error("ERR increment would produce NaN or Infinity")
             }
             let sum = FixedPointDecimal.sum(text, try arguments.copy(2), fallback: old + step)
             try hash.set([CollectionElement(name, sum, expiry: field?.expiry)])

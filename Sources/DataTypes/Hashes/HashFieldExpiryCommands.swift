@@ -97,8 +97,7 @@ extension AtomicCommand {
         let count = try arguments.count(start + 1)
         let rest = arguments.copies(from: start + 2)
         guard count > 0, count <= rest.count, count * argumentsPerField == rest.count else {
-            throw CommandFailure(
-                text: "ERR The `numfields` parameter must match the number of arguments")
+            throw .error("ERR The `numfields` parameter must match the number of arguments")
         }
         return rest
     }

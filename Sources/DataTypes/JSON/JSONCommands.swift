@@ -52,8 +52,7 @@ enum JSONCommands {
             index += 1
         }
         guard texts.count <= limit else {
-            throw CommandFailure(
-                text: "ERR \(texts.count) paths, the limit for this document is \(limit)")
+            throw .error("ERR \(texts.count) paths, the limit for this document is \(limit)")
         }
         let paths = try (texts.isEmpty ? [JSONPathArgument.root] : texts).map {
             (text) throws(CommandFailure) in try JSONPathArgument(text, context)
@@ -63,7 +62,7 @@ enum JSONCommands {
         do throws(SchemaViolation) { text = try excerpt(of: document, at: paths, layout) } catch {
             throw CommandFailure(stored: error)
         }
-        guard let text else { throw CommandFailure(text: "ERR Path does not exist") }
+        guard let text else { throw .error("ERR Path does not exist") }
         return .bytes(text)
     }
 
@@ -79,7 +78,7 @@ enum JSONCommands {
                 continue
             }
             guard transaction.meter.spend(value.bytes.count / 16) else {
-                throw CommandFailure(text: "ERR the command takes too long; name fewer keys")
+                throw .error("ERR the command takes too long; name fewer keys")
             }
             do throws(SchemaViolation) {
                 let text = try excerpt(of: value.bytes, at: [path], JSONExcerpt.Layout())
@@ -164,12 +163,9 @@ enum JSONCommands {
         (value, arguments, context) throws(CommandFailure) in
         let path = try JSONPathArgument(try arguments.copy(1), context)
         let operand = try validated(try arguments.copy(2)).filter { $0 > UInt8(ascii: " ") }
-        guard let step = JSONSummand(operand[...]) else {
-            throw CommandFailure(text: "ERR bad input number")
-        }
+        guard let step = JSONSummand(operand[...]) else { throw .error("ERR bad input number") }
         guard value != nil else {
-            throw CommandFailure(
-                text: "ERR could not perform this operation on a key that doesn't exist")
+            throw .error("ERR could not perform this operation on a key that doesn't exist")
         }
         let found = try select(path.query, in: value)
         var sums: [Int: (text: String, reply: CommandReply)] = [:]
@@ -179,7 +175,7 @@ enum JSONCommands {
         let results = found.map { sums[$0.startIndex] }
         let array = "[" + results.map { $0?.text ?? "null" }.joined(separator: ",") + "]"
         guard let text = path.isLegacy ? results.compactMap({ $0?.text }).last : array else {
-            throw CommandFailure(text: "ERR Path does not exist or does not contains a number")
+            throw .error("ERR Path does not exist or does not contains a number")
         }
         try edit(&value, sums.map { ($0.key, .replace(Array($0.value.text.utf8))) }, context)
         return .byProtocol(resp2: .text(text), resp3: .array(results.map { $0?.reply ?? .null }))
@@ -207,12 +203,10 @@ enum JSONCommands {
             try store(new, in: &value, context)
             return .ok
         }
-        guard value != nil else {
-            throw CommandFailure(text: "ERR new objects must be created at the root")
-        }
-        guard query.isSingular else { throw CommandFailure(text: "ERR wrong static path") }
+        guard value != nil else { throw .error("ERR new objects must be created at the root") }
+        guard query.isSingular else { throw .error("ERR wrong static path") }
         guard let (parent, name) = query.parentAndName else {
-            throw CommandFailure(text: "ERR array index out of range")
+            throw .error("ERR array index out of range")
         }
         guard let object = try select(parent, in: value).last, object.first == UInt8(ascii: "{")
         else { return .null }

@@ -15,7 +15,7 @@ struct JSONPathArgument {
             preconditionFailure("a JSON command needs a context with a path type")
         }
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw CommandFailure(text: "ERR invalid JSON path: the text is not valid UTF-8")
+            throw .error("ERR invalid JSON path: the text is not valid UTF-8")
         }
         self.text = text
         isLegacy = !["$", "$.", "$[", "$ "].contains(text.prefix(2))

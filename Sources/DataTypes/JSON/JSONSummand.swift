@@ -20,7 +20,7 @@ enum JSONSummand {
     func adding(_ other: Self) throws(CommandFailure) -> (text: String, reply: CommandReply) {
         guard case .integer(let left?) = self, case .integer(let right?) = other else {
             let sum = try rounded + other.rounded
-            guard sum.isFinite else { throw CommandFailure(text: "ERR result is not a number") }
+            guard sum.isFinite else { throw .error("ERR result is not a number") }
             return (sum.description.filter { $0 != "+" }, .double(sum))
         }
         let (sum, overflows) = left.addingReportingOverflow(right)

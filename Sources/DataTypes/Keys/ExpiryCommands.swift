@@ -9,7 +9,7 @@ package enum ExpiryArgument {
         minimum: Int64 = 1
     ) throws(CommandFailure) -> GrepvineTime {
         guard number >= minimum, let time = time(unit, number, now) else {
-            throw CommandFailure(text: "ERR invalid expire time in '\(command())' command")
+            throw .error("ERR invalid expire time in '\(command())' command")
         }
         return time
     }
@@ -100,17 +100,15 @@ extension AtomicCommand {
             for index in 2..<max(2, arguments.count) {
                 let option = try arguments.option(index)
                 guard ["NX", "XX", "GT", "LT"].contains(option) else {
-                    throw CommandFailure(text: "ERR Unsupported option \(option)")
+                    throw .error("ERR Unsupported option \(option)")
                 }
                 options.insert(option)
             }
             if options.contains("NX"), options.count > 1 {
-                throw CommandFailure(
-                    text: "ERR NX and XX, GT or LT options at the same time are not compatible")
+                throw .error("ERR NX and XX, GT or LT options at the same time are not compatible")
             }
             if options.contains("GT"), options.contains("LT") {
-                throw CommandFailure(
-                    text: "ERR GT and LT options at the same time are not compatible")
+                throw .error("ERR GT and LT options at the same time are not compatible")
             }
             guard let stored = value,
                 options.allSatisfy({ ExpiryArgument.allows($0, time, replacing: stored.expiry) })

@@ -75,7 +75,7 @@ extension TransactionContext {
         _ key: [UInt8], movedTo database: [UInt8]
     ) throws(CommandFailure) -> [UInt8] {
         guard let moved = DatabaseKeyPrefix.key(key, movedTo: Int64(decimal: database)) else {
-            throw CommandFailure(text: "ERR DB index is out of range")
+            throw .error("ERR DB index is out of range")
         }
         return moved
     }
@@ -87,7 +87,7 @@ extension TransactionContext {
         _ isReplacing: Bool
     ) throws(CommandFailure) -> Bool {
         guard source != target else {
-            throw CommandFailure(text: "ERR source and destination objects are the same")
+            throw .error("ERR source and destination objects are the same")
         }
         let value = try transaction.value(of: source)
         let isFree = try transaction.stored(target) == nil

@@ -28,8 +28,8 @@ extension TransactionContext {
             case "ENCODING": return value.map { .text($0.encoding) } ?? .null
             case "REFCOUNT": return value == nil ? .null : .integer(1)
             default:
-                throw CommandFailure(
-                    text: "ERR unsupported OBJECT subcommand '\(subcommand)'; only ENCODING and"
+                throw .error(
+                    "ERR unsupported OBJECT subcommand '\(subcommand)'; only ENCODING and"
                         + " REFCOUNT are supported")
             }
         },
@@ -40,7 +40,7 @@ extension TransactionContext {
         ) {
             (transaction, arguments) throws(CommandFailure) in
             guard try arguments.option(1) == "USAGE" else {
-                throw CommandFailure(text: "ERR only MEMORY USAGE is supported; see INFO memory")
+                throw .error("ERR only MEMORY USAGE is supported; see INFO memory")
             }
             let key = try arguments.copy(2)
             return try transaction.stored(key).map {

@@ -76,9 +76,8 @@ extension TransactionContext {
         var keyBytes = 0
         for pattern in keyPatterns { keyBytes += elementBytes + pattern.count * elements.count }
         guard keyBytes <= maxKeyBytes else {
-            throw CommandFailure(
-                text: "ERR SORT would look up \(keyBytes) bytes of keys, the limit is"
-                    + " \(maxKeyBytes)")
+            throw .error(
+                "ERR SORT would look up \(keyBytes) bytes of keys, the limit is \(maxKeyBytes)")
         }
         let names = elements
         defer {
@@ -134,7 +133,7 @@ extension TransactionContext {
                 continue
             }
             guard let number = text.map({ AtomicCommand.parseDouble($0) }) ?? 0 else {
-                throw CommandFailure(text: "ERR One or more scores can't be converted into double")
+                throw .error("ERR One or more scores can't be converted into double")
             }
             weighted.append((element, [], number))
         }

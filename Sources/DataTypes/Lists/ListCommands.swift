@@ -45,11 +45,11 @@ extension AtomicCommand {
             "lset", 4, "list", "Replaces the list element at an index.", access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            guard value != nil else { throw CommandFailure(text: "ERR no such key") }
+            guard value != nil else { throw .error("ERR no such key") }
             var list = try ListValue(taking: &value, context)
             defer { list.store(in: &value) }
             guard let index = resolveIndex(try arguments.count(1), of: list.count) else {
-                throw CommandFailure(text: "ERR index out of range")
+                throw .error("ERR index out of range")
             }
             try list.replace(at: index, with: arguments.copy(2))
             return .ok
@@ -151,9 +151,7 @@ extension AtomicCommand {
             default: throw .syntax
             }
         }
-        guard rank != 0, rank > -Int.max else {
-            throw CommandFailure(text: "ERR RANK can't be zero")
-        }
+        guard rank != 0, rank > -Int.max else { throw .error("ERR RANK can't be zero") }
         let skipped = min(abs(rank) - 1, list.count)
         let matches = try list.matches(
             of: arguments.copy(1), fromHead: rank > 0,

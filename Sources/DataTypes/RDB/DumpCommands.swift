@@ -10,9 +10,7 @@ extension AtomicCommand {
             guard let value else { return .null }
             guard value.contentType.unchunked != .stream,
                 let dump = RedisDump.encoded(try value.reassembled(context))
-            else {
-                throw CommandFailure(text: "ERR streams cannot be dumped")
-            }
+            else { throw .error("ERR streams cannot be dumped") }
             return .bytes(dump)
         },
         .writes(
@@ -32,9 +30,7 @@ extension AtomicCommand {
     private static let restore: Handler = {
         (value, arguments, context) throws(CommandFailure) in
         let ttl = try arguments.integer(1)
-        guard ttl >= 0 else {
-            throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
-        }
+        guard ttl >= 0 else { throw .error("ERR Invalid TTL value, must be >= 0") }
         var (isReplacing, isAbsolute) = (false, false)
         var index = 3
         while index < arguments.count {
@@ -50,7 +46,7 @@ extension AtomicCommand {
             index += 1
         }
         guard value == nil || isReplacing else {
-            throw CommandFailure(text: "BUSYKEY Target key name already exists.")
+            throw .error("BUSYKEY Target key name already exists.")
         }
         var restored: StoredValue?
         let payload = try arguments.copy(2)
@@ -65,9 +61,7 @@ extension AtomicCommand {
         if ttl > 0 {
             let time = isAbsolute ? 0 : context.now.milliseconds
             let (sum, overflow) = time.addingReportingOverflow(ttl)
-            guard !overflow else {
-                throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
-            }
+            guard !overflow else { throw .error("ERR Invalid TTL value, must be >= 0") }
             restored?.expiry = GrepvineTime(milliseconds: sum)
         }
         let isExpired = restored?.expiry.map { $0 <= context.now } ?? false

@@ -26,9 +26,7 @@ struct SetOperationOptions {
             case "WEIGHTS":
                 for key in keys.indices {
                     guard let weight = AtomicCommand.parseDouble(try arguments[index + 1 + key])
-                    else {
-                        throw CommandFailure(text: "ERR weight value is not a float")
-                    }
+                    else { throw .error("ERR weight value is not a float") }
                     weights[key] = weight
                 }
                 index += keys.count

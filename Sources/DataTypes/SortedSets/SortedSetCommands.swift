@@ -81,7 +81,7 @@ enum MemberRange {
     {
         let isOpen = text.first == UInt8(ascii: "(")
         guard let limit = AtomicCommand.parseDouble(isOpen ? text.dropFirst() : text) else {
-            throw CommandFailure(text: "ERR min or max is not a float")
+            throw .error("ERR min or max is not a float")
         }
         return { line in
             let score = ScoredMember.score(ofLine: line)
@@ -100,7 +100,7 @@ enum MemberRange {
                 let name = CollectionTextCodec.element(line).name
                 return name == limit ? isUpper != isOpen : name.lexicographicallyPrecedes(limit)
             }
-        default: throw CommandFailure(text: "ERR min or max not valid string range item")
+        default: throw .error("ERR min or max not valid string range item")
         }
     }
 
@@ -339,8 +339,8 @@ struct RangeQuery {
             index += 1
         }
         guard limit == nil || kind != .rank else {
-            throw CommandFailure(
-                text: "ERR syntax error, LIMIT is only supported in combination with either"
+            throw .error(
+                "ERR syntax error, LIMIT is only supported in combination with either"
                     + " BYSCORE or BYLEX")
         }
         range = try MemberRange(arguments, by: kind, isReversed: self.isReversed)

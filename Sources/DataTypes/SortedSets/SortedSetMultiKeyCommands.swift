@@ -78,8 +78,7 @@ extension TransactionContext {
     ) throws(CommandFailure) -> [[UInt8]] {
         let count = try arguments.count(position)
         guard count > 0 else {
-            throw CommandFailure(
-                text: "ERR at least 1 input key is needed for '\(arguments.name)' command")
+            throw .error("ERR at least 1 input key is needed for '\(arguments.name)' command")
         }
         guard count < arguments.count - position else { throw .syntax }
         return arguments.rest(position + 1).prefix(count).map { Array($0) }
@@ -102,9 +101,7 @@ extension TransactionContext {
                     try arguments.option(keys.count + 2) == "LIMIT"
                 else { throw .syntax }
                 limit = try arguments.count(keys.count + 3)
-                guard limit >= 0 else {
-                    throw CommandFailure(text: "ERR LIMIT can't be negative")
-                }
+                guard limit >= 0 else { throw .error("ERR LIMIT can't be negative") }
             }
             let options = SetOperationOptions(keys, onlySets: group == "set")
             let count = try transaction.combine(.intersection, options).count
@@ -133,12 +130,10 @@ extension TransactionContext {
             var count = Array("1".utf8)
             if arguments.count > index + 1 {
                 guard arguments.count == index + 3, try arguments.option(index + 1) == "COUNT"
-                else {
-                    throw .syntax
-                }
+                else { throw .syntax }
                 count = try arguments.copy(index + 2)
                 guard Int64(decimal: count) ?? 0 > 0 else {
-                    throw CommandFailure(text: "ERR count should be greater than 0")
+                    throw .error("ERR count should be greater than 0")
                 }
             }
             try transaction.prepare(keys.map { GrepvineKey($0) })

@@ -28,14 +28,13 @@ struct ZAddArguments {
         self.isIncrement = isIncrement || options.contains("INCR")
         guard index < arguments.count, (arguments.count - index) % 2 == 0 else { throw .syntax }
         if options.contains("NX"), options.contains("XX") {
-            throw CommandFailure(text: "ERR XX and NX options at the same time are not compatible")
+            throw .error("ERR XX and NX options at the same time are not compatible")
         }
         if options.count > 1, options.intersection(["NX", "GT", "LT"]).count > 1 {
-            throw CommandFailure(
-                text: "ERR GT, LT, and/or NX options at the same time are not compatible")
+            throw .error("ERR GT, LT, and/or NX options at the same time are not compatible")
         }
         if options.contains("INCR"), arguments.count - index != 2 {
-            throw CommandFailure(text: "ERR INCR option supports a single increment-element pair")
+            throw .error("ERR INCR option supports a single increment-element pair")
         }
         for index in stride(from: index, to: arguments.count, by: 2) {
             guard let score = AtomicCommand.parseDouble(arguments[index]) else { throw .notFloat }
@@ -50,9 +49,7 @@ struct ZAddArguments {
         of pair: ScoredMember, after old: Double?, _ tally: inout Tally
     ) throws(CommandFailure) -> Double? {
         let score = isIncrement ? pair.score + (old ?? 0) : pair.score
-        guard !score.isNaN else {
-            throw CommandFailure(text: "ERR resulting score is not a number (NaN)")
-        }
+        guard !score.isNaN else { throw .error("ERR resulting score is not a number (NaN)") }
         if old == nil ? options.contains("XX") : options.contains("NX") { return nil }
         if let old,
             options.contains("GT") && score <= old || options.contains("LT") && score >= old

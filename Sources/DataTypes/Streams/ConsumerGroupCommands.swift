@@ -38,8 +38,7 @@ extension AtomicCommand {
     ) throws(CommandFailure) -> Int {
         guard let position = stream.groups.firstIndex(where: { $0.name == name }) else {
             let name = String(decoding: name.prefix(64), as: UTF8.self)
-            throw CommandFailure(
-                text: "NOGROUP No such key or consumer group '\(name)' in '\(command)'")
+            throw .error("NOGROUP No such key or consumer group '\(name)' in '\(command)'")
         }
         return position
     }
@@ -77,8 +76,8 @@ extension AtomicCommand {
     static func requireFitsInReply(_ entries: [PendingEntry]) throws(CommandFailure) {
         let bytes = entries.reduce(0) { $0 + $1.consumer.count + 64 }
         guard bytes > StreamValue.maxRangeSize else { return }
-        throw CommandFailure(
-            text: "ERR the pending entries take \(bytes) bytes, the limit is"
+        throw .error(
+            "ERR the pending entries take \(bytes) bytes, the limit is"
                 + " \(StreamValue.maxRangeSize); request fewer")
     }
 
@@ -172,7 +171,7 @@ extension AtomicCommand {
             case "COUNT":
                 index += 1
                 limit = try arguments.count(index)
-                guard limit > 0 else { throw CommandFailure(text: "ERR COUNT must be > 0") }
+                guard limit > 0 else { throw .error("ERR COUNT must be > 0") }
             case "JUSTID": isJustID = true
             default: throw .syntax
             }

@@ -38,18 +38,16 @@ extension AtomicCommand {
             access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
-            guard value != nil else { throw CommandFailure(text: "ERR no such key") }
+            guard value != nil else { throw .error("ERR no such key") }
             var stream = try StreamValue(value)
             let id = try entryID(arguments.copy(1))
             guard id >= (try stream.latest?.id ?? .lowest) else {
-                throw CommandFailure(
-                    text: "ERR The ID specified in XSETID is smaller than the target stream top"
-                        + " item")
+                throw .error(
+                    "ERR The ID specified in XSETID is smaller than the target stream top item")
             }
             guard id >= stream.maxDeletedID else {
-                throw CommandFailure(
-                    text: "ERR The ID specified in XSETID is smaller than current"
-                        + " max_deleted_entry_id")
+                throw .error(
+                    "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
             }
             stream.lastID = id
             for index in stride(from: 2, to: arguments.count, by: 2) {
@@ -57,16 +55,16 @@ extension AtomicCommand {
                 case "ENTRIESADDED":
                     let count = try arguments.integer(index + 1)
                     guard count >= stream.count else {
-                        throw CommandFailure(
-                            text: "ERR The entries_added specified in XSETID is smaller than the"
+                        throw .error(
+                            "ERR The entries_added specified in XSETID is smaller than the"
                                 + " target stream length")
                     }
                     stream.setAddedCount(count)
                 case "MAXDELETEDID":
                     let deleted = try entryID(arguments.copy(index + 1))
                     guard deleted <= id else {
-                        throw CommandFailure(
-                            text: "ERR The ID specified in XSETID is smaller than the provided"
+                        throw .error(
+                            "ERR The ID specified in XSETID is smaller than the provided"
                                 + " max_deleted_entry_id")
                     }
                     stream.maxDeletedID = deleted
@@ -116,7 +114,7 @@ extension AtomicCommand {
         let idArgument = try arguments.copy(index)
         let fields = arguments.copies(from: index + 1)
         guard !fields.isEmpty, fields.count % 2 == 0 else {
-            throw CommandFailure(text: "ERR wrong number of arguments for 'xadd' command")
+            throw .error("ERR wrong number of arguments for 'xadd' command")
         }
         let id = try newID(idArgument, after: stream.lastID, context)
         let length = try trimming?.length(of: stream, adding: id)
@@ -170,12 +168,11 @@ extension AtomicCommand {
             id = try entryID(idArgument)
         }
         guard id > .lowest else {
-            throw CommandFailure(text: "ERR The ID specified in XADD must be greater than 0-0")
+            throw .error("ERR The ID specified in XADD must be greater than 0-0")
         }
         guard id > last else {
-            throw CommandFailure(
-                text: "ERR The ID specified in XADD is equal or smaller than the target stream top"
-                    + " item")
+            throw .error(
+                "ERR The ID specified in XADD is equal or smaller than the target stream top item")
         }
         return id
     }
@@ -199,20 +196,15 @@ extension AtomicCommand {
             } else {
                 minID = try entryID(arguments.copy(index))
             }
-            guard maxLength >= 0 else {
-                throw CommandFailure(text: "ERR The MAXLEN argument must be >= 0.")
-            }
+            guard maxLength >= 0 else { throw .error("ERR The MAXLEN argument must be >= 0.") }
             index += 1
             guard index + 1 < arguments.count, try arguments.option(index) == "LIMIT" else {
                 return
             }
             let count = try arguments.count(index + 1)
-            guard count >= 0 else {
-                throw CommandFailure(text: "ERR The LIMIT argument must be >= 0.")
-            }
+            guard count >= 0 else { throw .error("ERR The LIMIT argument must be >= 0.") }
             guard modifier == "~" else {
-                throw CommandFailure(
-                    text: "ERR syntax error, LIMIT cannot be used without the special ~ option")
+                throw .error("ERR syntax error, LIMIT cannot be used without the special ~ option")
             }
             index += 2
             if count > 0 { limit = count }
@@ -259,10 +251,10 @@ struct StreamIDRange {
         let (low, isAbove) = try Self.end(first, sequence: 0)
         let (high, isBelow) = try Self.end(last, sequence: .max)
         guard let lowest = isAbove ? low.next : low else {
-            throw CommandFailure(text: "ERR invalid start ID for the interval")
+            throw .error("ERR invalid start ID for the interval")
         }
         guard let highest = isBelow ? high.previous : high else {
-            throw CommandFailure(text: "ERR invalid end ID for the interval")
+            throw .error("ERR invalid end ID for the interval")
         }
         (self.first, self.last) = (lowest, highest)
     }

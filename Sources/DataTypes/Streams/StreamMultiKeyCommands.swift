@@ -75,7 +75,7 @@ extension TransactionContext {
                 case "BLOCK":
                     index += 1
                     guard try arguments.integer(index) >= 0 else {
-                        throw CommandFailure(text: "ERR timeout is negative")
+                        throw .error("ERR timeout is negative")
                     }
                 case "NOACK" where start > 1: isNoAck = true
                 default: throw .syntax
@@ -84,11 +84,9 @@ extension TransactionContext {
             }
             let rest = arguments.copies(from: index + 1)
             guard !rest.isEmpty, rest.count % 2 == 0 else {
-                throw CommandFailure(
-                    text:
-                        "ERR Unbalanced '\(arguments.name)' list of streams: for each stream"
-                        + " key an ID,"
-                        + " '+', or '$' must be specified.")
+                throw .error(
+                    "ERR Unbalanced '\(arguments.name)' list of streams: for each stream key an"
+                        + " ID, '+', or '$' must be specified.")
             }
             keys = Array(rest.prefix(rest.count / 2))
             ids = Array(rest.suffix(rest.count / 2))
@@ -179,7 +177,7 @@ extension TransactionContext {
             case "ENTRIESREAD":
                 index += 1
                 guard try arguments.integer(index) >= -1 else {
-                    throw CommandFailure(text: "ERR value for ENTRIESREAD must be positive or -1")
+                    throw .error("ERR value for ENTRIESREAD must be positive or -1")
                 }
             default: throw .syntax
             }
@@ -196,12 +194,9 @@ extension TransactionContext {
         var value = try transaction.parsed(key)
         let createsStream = try parseGroupOptions(of: subcommand, arguments)
         guard value != nil || createsStream else {
-            throw CommandFailure(
-                text:
-                    "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you"
-                    + " may want to use the MKSTREAM option to create an empty stream"
-                    + " automatically."
-            )
+            throw .error(
+                "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may"
+                    + " want to use the MKSTREAM option to create an empty stream automatically.")
         }
         var stream = try StreamValue(value)
         let reply: CommandReply
@@ -211,7 +206,7 @@ extension TransactionContext {
                 try arguments.copy(4) == [UInt8(ascii: "$")]
                 ? stream.lastID : AtomicCommand.entryID(arguments.copy(4))
             guard !stream.groups.contains(where: { $0.name == name }) else {
-                throw CommandFailure(text: "BUSYGROUP Consumer Group name already exists")
+                throw .error("BUSYGROUP Consumer Group name already exists")
             }
             stream.groups.append(ConsumerGroup(name: name, lastDeliveredID: last))
             reply = .ok
@@ -239,7 +234,7 @@ extension TransactionContext {
             let ids = try stream.pendingEntries(inGroup: position, of: consumer).map(\.id)
             reply = .count(try stream.updatePending(inGroup: position, removing: ids))
             stream.groups[position].consumers.removeAll { $0.name == consumer }
-        default: throw CommandFailure(text: "ERR unknown subcommand '\(subcommand)' of XGROUP")
+        default: throw .error("ERR unknown subcommand '\(subcommand)' of XGROUP")
         }
         stream.store(in: &value)
         try transaction.set(key, to: value)
@@ -250,7 +245,7 @@ extension TransactionContext {
         (transaction, arguments) throws(CommandFailure) in
         let subcommand = try arguments.option(1)
         guard let value = try transaction.parsed(try arguments.copy(2)) else {
-            throw CommandFailure(text: "ERR no such key")
+            throw .error("ERR no such key")
         }
         let stream = try StreamValue(value)
         let now = transaction.context.now.milliseconds
@@ -283,7 +278,7 @@ extension TransactionContext {
                         idle, .text("inactive"), idle,
                     ])
                 })
-        default: throw CommandFailure(text: "ERR unknown subcommand '\(subcommand)' of XINFO")
+        default: throw .error("ERR unknown subcommand '\(subcommand)' of XINFO")
         }
     }
 

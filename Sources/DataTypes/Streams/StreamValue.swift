@@ -398,8 +398,8 @@ extension StreamValue {
             found += reversed ? entries.reversed() : entries
         }
         guard bytes <= Self.maxRangeSize else {
-            throw CommandFailure(
-                text: "ERR the entries take \(bytes) bytes, the limit is"
+            throw .error(
+                "ERR the entries take \(bytes) bytes, the limit is"
                     + " \(Self.maxRangeSize); request fewer with COUNT")
         }
         try loadedChunks.requireLoaded()

@@ -23,8 +23,7 @@ extension TransactionContext {
                 index += 1
             }
             guard !(options.returnsLength && options.returnsIndexes) else {
-                throw CommandFailure(
-                    text: "ERR If you want both the length and indexes, please just use IDX.")
+                throw .error("ERR If you want both the length and indexes, please just use IDX.")
             }
             let values = try [arguments.copy(1), arguments.copy(2)].map {
                 (key) throws(CommandFailure) in
@@ -63,8 +62,8 @@ struct LongestCommonSubsequence {
     init(_ first: [UInt8], _ second: [UInt8]) throws(CommandFailure) {
         let (cells, overflow) = (first.count + 1).multipliedReportingOverflow(by: second.count + 1)
         guard !overflow, cells <= Self.maxCells else {
-            throw CommandFailure(
-                text: "ERR the strings are too long for LCS: the limit for the product of"
+            throw .error(
+                "ERR the strings are too long for LCS: the limit for the product of"
                     + " their lengths is \(Self.maxCells)")
         }
         (self.first, self.second) = (first, second)

@@ -110,9 +110,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let number = try arguments.integer(1)
-            guard number != .min else {
-                throw CommandFailure(text: "ERR decrement would overflow")
-            }
+            guard number != .min else { throw .error("ERR decrement would overflow") }
             return try add(-number, to: &value)
         },
         .writes(
@@ -224,9 +222,7 @@ extension AtomicCommand {
         var stored = try stringValue(value) ?? StoredValue(Array("0".utf8))
         guard let old = Int64(decimal: stored.bytes) else { throw .notInteger }
         let (sum, overflow) = old.addingReportingOverflow(number)
-        guard !overflow else {
-            throw CommandFailure(text: "ERR increment or decrement would overflow")
-        }
+        guard !overflow else { throw .error("ERR increment or decrement would overflow") }
         stored.bytes = sum.decimal
         value = stored
         return .integer(sum)
@@ -237,9 +233,7 @@ extension AtomicCommand {
         guard let old = Double(decimal: stored.bytes), let step = parseDouble(try arguments[1])
         else { throw .notFloat }
         let sum = old + step
-        guard sum.isFinite else {
-            throw CommandFailure(text: "ERR increment would produce NaN or Infinity")
-        }
+        guard sum.isFinite else { throw .error("ERR increment would produce NaN or Infinity") }
         stored.bytes = FixedPointDecimal.sum(stored.bytes, try arguments.copy(1), fallback: sum)
         value = stored
         return .bytes(stored.bytes)
@@ -267,13 +261,13 @@ extension AtomicCommand {
 
     private static let setRange: Handler = { (value, arguments, context) throws(CommandFailure) in
         let (offset, replacement) = (try arguments.integer(1), try arguments[2])
-        guard offset >= 0 else { throw CommandFailure(text: "ERR offset is out of range") }
+        guard offset >= 0 else { throw .error("ERR offset is out of range") }
         var stored = try stringValue(value)
         guard !replacement.isEmpty else { return .count(stored?.bytes.count ?? 0) }
         // Check the sizes before allocating memory.
         guard offset <= Int64(context.maxValueSize - replacement.count) else {
-            throw CommandFailure(
-                text: "ERR string exceeds maximum allowed size (max-value-size), the limit"
+            throw .error(
+                "ERR string exceeds maximum allowed size (max-value-size), the limit"
                     + " is \(context.maxValueSize) bytes", .tooLarge)
         }
         stored = stored ?? StoredValue([])

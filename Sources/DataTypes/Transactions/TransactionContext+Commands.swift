@@ -9,12 +9,10 @@ extension TransactionContext {
     /// Looks up a command. Throws if a transaction cannot contain it, or its arity is wrong.
     static func definition(of command: ArgumentVector) throws(CommandFailure) -> CommandDefinition {
         guard let definition = command.definition, definition.runsInTransaction else {
-            throw CommandFailure(
-                text: "ERR '\(command.name)' is not allowed in a transaction or script")
+            throw .error("ERR '\(command.name)' is not allowed in a transaction or script")
         }
         guard definition.accepts(arguments: command.count) else {
-            throw CommandFailure(
-                text: "ERR wrong number of arguments for '\(definition.name)' command")
+            throw .error("ERR wrong number of arguments for '\(definition.name)' command")
         }
         return definition
     }
@@ -158,14 +156,13 @@ extension CommandDefinition {
         (transaction, arguments) throws(CommandFailure) in
         let channel = try arguments.copy(1)
         guard channel.count <= TransactionContext.maxChannelLength else {
-            throw CommandFailure(
-                text: "ERR channel name is \(channel.count) bytes, the limit is"
+            throw .error(
+                "ERR channel name is \(channel.count) bytes, the limit is"
                     + " \(TransactionContext.maxChannelLength)")
         }
         let (payload, limit) = (try arguments.copy(2), transaction.context.maxValueSize)
         guard payload.count <= limit else {
-            throw CommandFailure(
-                text: "ERR message is \(payload.count) bytes, the limit is \(limit)")
+            throw .error("ERR message is \(payload.count) bytes, the limit is \(limit)")
         }
         transaction.messages.append((channel, payload))
         transaction.meter.growth += channel.count + payload.count
@@ -201,7 +198,7 @@ extension CommandDefinition {
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
         guard let start = NameHashSortKey(cursor: try arguments.copy(1)) else {
-            throw CommandFailure(text: "ERR invalid cursor")
+            throw .error("ERR invalid cursor")
         }
         var pageSize = 1000
         var pattern = [UInt8(ascii: "*")]

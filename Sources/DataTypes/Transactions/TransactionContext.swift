@@ -277,9 +277,7 @@ package struct TransactionContext: Sendable {
         if let position = accessed.position(ofName: name) { return position }
         let input = inputs.keys.position(ofName: name)
         let key = input.map { inputs.keys[$0] } ?? GrepvineKey(Array(name))
-        if let text = GrepvineKey.validationError(key.bytes) {
-            throw CommandFailure(text: "ERR \(text)")
-        }
+        if let text = GrepvineKey.validationError(key.bytes) { throw .error("ERR \(text)") }
         if let input { return add(key, inputs.values[input]) }
         if let position = load(key) { return position }
         missing = .keys([key])
@@ -458,8 +456,8 @@ extension TransactionContext {
     mutating func countInputs(_ count: Int) throws(CommandFailure) {
         inputCount += count
         guard inputCount <= maxInputCount else {
-            throw CommandFailure(
-                text: "ERR the inputs count as at least \(inputCount) elements, the limit is"
+            throw .error(
+                "ERR the inputs count as at least \(inputCount) elements, the limit is"
                     + " \(maxInputCount) (client-memory); nothing was written")
         }
         guard meter.hasTime(for: Self.timePerInput * inputCount) else { throw Self.outOfTime }

@@ -67,11 +67,9 @@ extension AtomicCommand {
         guard let longitude = Double(decimal: longitude), let latitude = Double(decimal: latitude)
         else { throw .notFloat }
         guard let point = GeoPoint(longitude: longitude, latitude: latitude) else {
-            throw CommandFailure(
-                text:
-                    "ERR invalid longitude,latitude pair"
-                    + " \(longitude.decimalText),\(latitude.decimalText)"
-            )
+            throw .error(
+                "ERR invalid longitude,latitude pair"
+                    + " \(longitude.decimalText),\(latitude.decimalText)")
         }
         return point
     }
@@ -84,7 +82,7 @@ extension AtomicCommand {
         case "ft": return 0.3048
         case "mi": return 1609.34
         default:
-            throw CommandFailure(text: "ERR unsupported unit provided. please use M, KM, FT, MI")
+            throw .error("ERR unsupported unit provided. please use M, KM, FT, MI")
         }
     }
 }
@@ -166,13 +164,13 @@ extension GeoSearch {
         self.init()
         try parse(arguments, from: start, isGeoSearch: true, stores: stores)
         guard (member == nil) != (centre == nil) else {
-            throw CommandFailure(
-                text: "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for"
+            throw .error(
+                "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for"
                     + " '\(arguments.name)' command")
         }
         guard shape != nil else {
-            throw CommandFailure(
-                text: "ERR exactly one of BYRADIUS and BYBOX can be specified for"
+            throw .error(
+                "ERR exactly one of BYRADIUS and BYBOX can be specified for"
                     + " '\(arguments.name)' command")
         }
     }
@@ -193,11 +191,11 @@ extension GeoSearch {
                 index += 1
                 guard index < arguments.count else { throw .syntax }
                 let number = try arguments.count(index)
-                guard number > 0 else { throw CommandFailure(text: "ERR COUNT must be > 0") }
+                guard number > 0 else { throw .error("ERR COUNT must be > 0") }
                 count = number
             case "ANY":
                 guard count != nil else {
-                    throw CommandFailure(text: "ERR the ANY argument requires COUNT argument")
+                    throw .error("ERR the ANY argument requires COUNT argument")
                 }
                 isAny = true
             case "STORE" where mayStore, "STOREDIST" where mayStore:
@@ -226,18 +224,17 @@ extension GeoSearch {
             index += 1
         }
         if target != nil, !replyOptions.isEmpty {
-            throw CommandFailure(
-                text:
-                    "ERR STORE option in \(arguments.name.uppercasedKeyword) is not compatible with"
+            throw .error(
+                "ERR STORE option in \(arguments.name.uppercasedKeyword) is not compatible with"
                     + " WITHDIST, WITHHASH and WITHCOORD options")
         }
     }
 
     static func length(_ argument: ArraySlice<UInt8>) throws(CommandFailure) -> Double {
         guard let length = Double(decimal: argument) else {
-            throw CommandFailure(text: "ERR need numeric radius")
+            throw .error("ERR need numeric radius")
         }
-        guard length >= 0 else { throw CommandFailure(text: "ERR radius cannot be negative") }
+        guard length >= 0 else { throw .error("ERR radius cannot be negative") }
         return length
     }
 }

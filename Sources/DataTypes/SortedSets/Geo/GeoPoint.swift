@@ -165,7 +165,7 @@ struct GeoSearch {
         if let member {
             guard let score = try set.score(of: member) else {
                 let name = String(decoding: member.prefix(64), as: UTF8.self)
-                throw CommandFailure(text: "ERR member \(name) does not exist")
+                throw .error("ERR member \(name) does not exist")
             }
             centre = GeoPoint(score: score)
         }

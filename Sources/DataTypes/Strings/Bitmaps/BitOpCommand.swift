@@ -16,7 +16,7 @@ extension TransactionContext {
         let operation = try arguments.option(1)
         guard ["AND", "OR", "XOR", "NOT"].contains(operation) else { throw .syntax }
         guard operation != "NOT" || arguments.count == 4 else {
-            throw CommandFailure(text: "ERR BITOP NOT must be called with a single source key.")
+            throw .error("ERR BITOP NOT must be called with a single source key.")
         }
         try transaction.prepare(arguments.copies(from: 2).map { GrepvineKey($0) })
         try transaction.prepare(inputs: arguments.copies(from: 3))

@@ -10,7 +10,7 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             let offset = try bitOffset(arguments.copy(1), context)
             guard let bit = Int64(decimal: try arguments[2]), bit == 0 || bit == 1 else {
-                throw CommandFailure(text: "ERR bit is not an integer or out of range")
+                throw .error("ERR bit is not an integer or out of range")
             }
             var bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
             let old = bitmap.read(offset, width: 1)
@@ -43,9 +43,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let bit = try arguments.integer(1)
-            guard bit == 0 || bit == 1 else {
-                throw CommandFailure(text: "ERR The bit argument must be 1 or 0.")
-            }
+            guard bit == 0 || bit == 1 else { throw .error("ERR The bit argument must be 1 or 0.") }
             if arguments.count > 2 { _ = try bitRange(arguments, 2, of: 0) }
             guard let stored = try stringValue(value) else { return .integer(bit == 0 ? 0 : -1) }
             let bitmap = Bitmap(stored.bytes)
@@ -68,7 +66,7 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             for index in stride(from: 1, to: arguments.count, by: 3) {
                 guard try arguments.option(index) == "GET" else {
-                    throw CommandFailure(text: "ERR BITFIELD_RO only supports the GET subcommand")
+                    throw .error("ERR BITFIELD_RO only supports the GET subcommand")
                 }
             }
             var copy = value
@@ -80,7 +78,7 @@ extension AtomicCommand {
         _ argument: [UInt8], _ context: Context, width: Int = 1
     ) throws(CommandFailure) -> Int {
         guard let offset = Int64(decimal: argument), offset >= 0, offset <= 1 << 40 else {
-            throw CommandFailure(text: "ERR bit offset is not an integer or out of range")
+            throw .error("ERR bit offset is not an integer or out of range")
         }
         let size = (Int(offset) + width + 7) / 8
         guard size <= context.maxValueSize else {
@@ -126,7 +124,7 @@ extension AtomicCommand {
                 case "WRAP": overflow = .wrap
                 case "SAT": overflow = .saturate
                 case "FAIL": overflow = .fail
-                default: throw CommandFailure(text: "ERR Invalid OVERFLOW type specified")
+                default: throw .error("ERR Invalid OVERFLOW type specified")
                 }
                 index += 2
                 continue
@@ -181,8 +179,8 @@ private struct BitFieldType {
             let width = Int64(decimal: Array(argument.dropFirst())),
             (1...(isSigned ? 64 : 63)).contains(width)
         else {
-            throw CommandFailure(
-                text: "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not"
+            throw .error(
+                "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not"
                     + " supported but i64 is.")
         }
         self.width = Int(width)

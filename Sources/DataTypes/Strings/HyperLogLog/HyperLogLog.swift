@@ -238,8 +238,7 @@ extension AtomicCommand {
     {
         guard let value = try stringValue(value) else { return nil }
         guard let estimate = HyperLogLog(decoding: value.bytes) else {
-            throw CommandFailure(
-                text: "WRONGTYPE Key is not a valid HyperLogLog string value.", .wrongType)
+            throw .error("WRONGTYPE Key is not a valid HyperLogLog string value.", .wrongType)
         }
         return estimate
     }

@@ -98,9 +98,7 @@ enum ACLSubcommands {
             node.access.log.reset()
             return .ok
         }
-        guard let count = Int(argument), count >= 0 else {
-            throw .notInteger
-        }
+        guard let count = Int(argument), count >= 0 else { throw .notInteger }
         let scope = client.caller.permissions.scope(for: .administrative("acl|log"))
         let entries = node.access.log.entries
             .filter { $0.reason != "key" || scope?.contains($0.object) ?? true }.prefix(count)

@@ -167,7 +167,7 @@ extension ClientFilter {
             switch String(decoding: arguments[index].prefix(8), as: UTF8.self).uppercasedKeyword {
             case "ID":
                 guard let id = UInt64(value), id > 0 else {
-                    throw CommandFailure(text: "ERR client-id should be greater than 0")
+                    throw .error("ERR client-id should be greater than 0")
                 }
                 ids = [id].filter { ids?.contains($0) ?? true }
             case "USER":
@@ -201,7 +201,7 @@ extension ClientFilter {
             index += 1
             while index < arguments.count {
                 guard let id = UInt64(String(decoding: arguments[index], as: UTF8.self)), id > 0
-                else { throw CommandFailure(text: "ERR Invalid client ID") }
+                else { throw .error("ERR Invalid client ID") }
                 ids?.append(id)
                 index += 1
             }
@@ -210,9 +210,7 @@ extension ClientFilter {
 
     private static func clientType(_ name: String) throws(CommandFailure) -> String {
         guard ["normal", "master", "replica", "slave", "pubsub"].contains(name.lowercasedKeyword)
-        else {
-            throw CommandFailure(text: "ERR Unknown client type '\(name)'")
-        }
+        else { throw .error("ERR Unknown client type '\(name)'") }
         return name.lowercasedKeyword
     }
 

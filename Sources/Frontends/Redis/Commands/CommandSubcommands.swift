@@ -77,9 +77,7 @@ enum CommandSubcommands {
         if arguments.count > 2 {
             guard arguments.count == 5,
                 String(argument: arguments[2]).uppercasedKeyword == "FILTERBY"
-            else {
-                throw .syntax
-            }
+            else { throw .syntax }
             let value = String(argument: arguments[4]).lowercasedKeyword
             switch String(argument: arguments[3]).uppercasedKeyword {
             case "MODULE": specs = []

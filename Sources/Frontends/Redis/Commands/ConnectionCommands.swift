@@ -115,8 +115,8 @@ enum ConnectionCommands {
                 return client.logIn(credentials, hello: options, node: node, output: &output)
             }
             guard client.caller.isAuthenticated else {
-                throw CommandFailure(
-                    text: "NOAUTH HELLO must be called with the client already authenticated, or"
+                throw .error(
+                    "NOAUTH HELLO must be called with the client already authenticated, or"
                         + " with the option AUTH <user> <password>")
             }
             client.reply(options.apply(to: client, node), &output)

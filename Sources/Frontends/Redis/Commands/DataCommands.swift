@@ -161,7 +161,7 @@ enum DataCommands {
             unit = 1
         }
         guard let timeout = Double(decimal: text), timeout >= 0 else {
-            throw CommandFailure(text: "ERR timeout is not a float or out of range")
+            throw .error("ERR timeout is not a float or out of range")
         }
         return timeout == 0 || timeout > 1e9
             ? .seconds(Int64.max) : .milliseconds(Int64(timeout * unit))

@@ -15,7 +15,7 @@ struct HelloOptions {
         (version, name) = (state.version, state.name)
         guard arguments.count > 1 else { return }
         guard let requested = UInt8(String(argument: arguments[1])).flatMap(RESPVersion.init) else {
-            throw CommandFailure(text: "NOPROTO unsupported protocol version")
+            throw .error("NOPROTO unsupported protocol version")
         }
         version = requested
         var index = 2
@@ -25,7 +25,7 @@ struct HelloOptions {
             case "SETNAME" where index + 1 < arguments.count:
                 name = String(argument: arguments[index + 1])
                 guard ClientState.isValidName(name) else {
-                    throw CommandFailure(text: ErrorReply.invalidName("Client names"))
+                    throw .error(ErrorReply.invalidName("Client names"))
                 }
                 index += 2
             case "AUTH" where index + 2 < arguments.count:
@@ -35,8 +35,7 @@ struct HelloOptions {
                 index += 3
             // The word is not repeated, because it may be a misplaced password.
             default:
-                throw CommandFailure(
-                    text: "ERR Syntax error in HELLO option at argument \(index)")
+                throw .error("ERR Syntax error in HELLO option at argument \(index)")
             }
         }
     }

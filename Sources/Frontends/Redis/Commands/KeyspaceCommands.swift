@@ -55,7 +55,7 @@ enum KeyspaceCommands {
         throws(CommandFailure) -> PendingCommand
     {
         guard let cursor = UInt64(String(decoding: arguments[1], as: UTF8.self)) else {
-            throw CommandFailure(text: "ERR invalid cursor")
+            throw .error("ERR invalid cursor")
         }
         guard arguments.count % 2 == 0 else { throw .syntax }
         var (filter, limit) = (client.keyFilter(for: arguments), 10)
@@ -80,9 +80,7 @@ enum KeyspaceCommands {
     }
 
     private static func start(_ keyScan: KeyScan) throws(CommandFailure) -> PendingCommand {
-        if let text = keyScan.filter.pattern.flatMap(RedisGlob.lengthError) {
-            throw CommandFailure(text: text)
-        }
+        if let text = keyScan.filter.pattern.flatMap(RedisGlob.lengthError) { throw .error(text) }
         return PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true)
     }
 

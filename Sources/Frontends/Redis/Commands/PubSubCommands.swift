@@ -90,9 +90,7 @@ enum PubSubCommands {
     /// completed, so that a subscriber can read what they wrote.
     private static func publishing(toShard: Bool) -> RESPCommandSpec.Handler {
         submitting { (_, arguments, _) throws(CommandFailure) in
-            if let error = lengthError(in: [arguments[1]], isShard: toShard) {
-                throw CommandFailure(text: error)
-            }
+            if let error = lengthError(in: [arguments[1]], isShard: toShard) { throw .error(error) }
             let prefix = toShard ? Subscriptions.shardPrefix : []
             return PendingCommand(.publish(channelPrefix: prefix), .commandReply)
         }

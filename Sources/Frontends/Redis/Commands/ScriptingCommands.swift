@@ -47,9 +47,7 @@ enum ScriptingCommands {
             let text = command.route == .script(byHash: true)
                 ? node.scripts[String(argument: arguments[1])]
                 : node.scripts.source(arguments[1])
-        else {
-            throw CommandFailure(text: error(forCall: call, node))
-        }
+        else { throw .error(error(forCall: call, node)) }
         let isReadOnly = !command.isWrite || forbidsWrites(text[...])
         var transaction = Transaction(.script(text, call: call))
         (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)

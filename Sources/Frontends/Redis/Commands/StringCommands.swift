@@ -38,7 +38,7 @@ enum StringCommands {
             }
             guard time > node.now.wall else {
                 let name = String(argument: arguments[0]).lowercasedKeyword
-                throw CommandFailure(text: "ERR invalid expire time in '\(name)' command")
+                throw .error("ERR invalid expire time in '\(name)' command")
             }
             return PendingCommand(.set(SetOptions(valueIndex: 3, expiration: .at(time))), .ok)
         }
@@ -49,13 +49,13 @@ enum StringCommands {
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(CommandFailure) -> PendingCommand {
         guard arguments.count % 2 == 1 else {
-            throw CommandFailure(text: "ERR wrong number of arguments for 'mset' command")
+            throw .error("ERR wrong number of arguments for 'mset' command")
         }
         for position in stride(from: 1, to: arguments.count, by: 2) {
             if let failure = node.context.failure(ofKey: Array(arguments[position]))
                 ?? node.context.sizeFailure(ofValue: arguments[position + 1].count)
             {
-                throw CommandFailure(text: ErrorReply.text(for: failure))
+                throw .error(ErrorReply.text(for: failure))
             }
         }
         let sets = PendingCommand(.setPair, .ok, requestCount: arguments.count / 2)

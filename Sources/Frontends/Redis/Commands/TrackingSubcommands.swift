@@ -68,9 +68,7 @@ enum TrackingSubcommands {
         // Another user's connection must not receive messages that it has not asked for.
         guard let user = client.commandStats.users[target],
             user == client.caller.name || client.caller.permissions.isUnrestricted
-        else {
-            throw CommandFailure(text: "ERR The client ID you want redirect to does not exist")
-        }
+        else { throw .error("ERR The client ID you want redirect to does not exist") }
     }
 
     /// The options of one call of CLIENT TRACKING.
@@ -94,7 +92,7 @@ enum TrackingSubcommands {
                 case "PREFIX" where hasValue: prefixes.append(Array(arguments[index]))
                 case "REDIRECT" where hasValue:
                     guard redirect == nil else {
-                        throw Self.error("A client can only redirect to a single other client")
+                        throw .error("ERR A client can only redirect to a single other client")
                     }
                     guard let id = Int64(String(argument: arguments[index])) else {
                         throw .notInteger
@@ -115,23 +113,23 @@ enum TrackingSubcommands {
                 "before disabling tracking for this client, and then re-enabling it with a"
                 + " different mode."
             guard isBroadcast || prefixes.isEmpty else {
-                throw Self.error("PREFIX option requires BCAST mode to be enabled")
+                throw .error("ERR PREFIX option requires BCAST mode to be enabled")
             }
             guard old?.options.isBroadcast ?? isBroadcast == isBroadcast else {
-                throw Self.error("You can't switch BCAST mode on/off " + advice)
+                throw .error("ERR You can't switch BCAST mode on/off " + advice)
             }
             guard !isBroadcast || selection == .all else {
-                throw Self.error("OPTIN and OPTOUT are not compatible with BCAST")
+                throw .error("ERR OPTIN and OPTOUT are not compatible with BCAST")
             }
             guard !flags.isSuperset(of: ["OPTIN", "OPTOUT"]) else {
-                throw Self.error("You can't specify both OPTIN mode and OPTOUT mode")
+                throw .error("ERR You can't specify both OPTIN mode and OPTOUT mode")
             }
             if let old, old.selection != .all, selection != .all, old.selection != selection {
-                throw Self.error("You can't switch OPTIN/OPTOUT mode " + advice)
+                throw .error("ERR You can't switch OPTIN/OPTOUT mode " + advice)
             }
             guard redirect != nil || client.state.version == .three else {
-                throw Self.error(
-                    "CLIENT TRACKING ON without REDIRECT requires RESP3; send HELLO 3 first")
+                throw .error(
+                    "ERR CLIENT TRACKING ON without REDIRECT requires RESP3; send HELLO 3 first")
             }
             var tracking = TrackingState(selection: selection, for: client.caller)
             tracking.options.redirect = redirect
@@ -146,8 +144,9 @@ enum TrackingSubcommands {
             guard old.count + prefixes.count <= maxPrefixes,
                 prefixes.allSatisfy({ $0.count <= maxPrefixLength })
             else {
-                throw Self.error(
-                    "a client can have at most \(maxPrefixes) prefixes of \(maxPrefixLength) bytes")
+                throw .error(
+                    "ERR a client can have at most \(maxPrefixes) prefixes of \(maxPrefixLength)"
+                        + " bytes")
             }
             for (index, prefix) in prefixes.enumerated() {
                 let others = [
@@ -156,8 +155,8 @@ enum TrackingSubcommands {
                 for (origin, list) in others {
                     let other = list.first { $0.starts(with: prefix) || prefix.starts(with: $0) }
                     guard let other else { continue }
-                    throw Self.error(
-                        "Prefix '\(String(decoding: prefix, as: UTF8.self))' overlaps with"
+                    throw .error(
+                        "ERR Prefix '\(String(decoding: prefix, as: UTF8.self))' overlaps with"
                             + " \(origin) prefix '\(String(decoding: other, as: UTF8.self))'."
                             + " Prefixes for a single client must not overlap.")
                 }
@@ -165,10 +164,6 @@ enum TrackingSubcommands {
             return Set(old + (prefixes.isEmpty ? [[]] : prefixes)).sorted {
                 $0.lexicographicallyPrecedes($1)
             }
-        }
-
-        private static func error(_ text: String) -> CommandFailure {
-            CommandFailure(text: "ERR " + text)
         }
     }
 }

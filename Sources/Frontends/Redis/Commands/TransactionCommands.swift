@@ -90,15 +90,15 @@ enum TransactionCommands {
     {
         guard client.state.multiState == nil else {
             client.state.multiState?.isAborted = true
-            throw CommandFailure(text: "ERR WATCH inside MULTI is not allowed")
+            throw .error("ERR WATCH inside MULTI is not allowed")
         }
         var watch = client.state.watched ?? WatchState()
         watch.bytes += arguments.dropFirst().reduce(0) { $0 + $1.count }
         guard watch.keys.count + arguments.count - 1 <= maxWatchedKeys,
             watch.bytes <= WatchState.maxBytes
         else {
-            throw CommandFailure(
-                text: "ERR a connection can watch at most \(maxWatchedKeys) keys of"
+            throw .error(
+                "ERR a connection can watch at most \(maxWatchedKeys) keys of"
                     + " \(WatchState.maxBytes) bytes in total")
         }
         watch.keys += arguments.dropFirst().map { GrepvineKey(Array($0)) }
