@@ -53,10 +53,11 @@ extension CommandReply {
     }
 
     /// Returns the reply to the HELP subcommand of `command`, from pairs of syntax and description.
-    static func help(_ command: String, _ entries: [(String, String)]) -> CommandReply {
-        let lines = (entries + [("HELP", "Print this help.")]).flatMap { [$0, "    \($1)"] }
+    static func help(_ command: String, _ entries: KeyValuePairs<String, String>) -> CommandReply {
+        let lines = entries.flatMap { [$0.key, "    \($0.value)"] }
         let heading = "\(command) <subcommand> [<arg> ...]. Subcommands are:"
-        return .array(([heading] + lines).map(status))
+        let ownLines = ["HELP", "    Print this help."]
+        return .array(([heading] + lines + ownLines).map(status))
     }
 
     /// Returns the error for an unknown subcommand or a wrong number of arguments.

@@ -43,15 +43,15 @@ enum ACLSubcommands {
         }
     }
 
-    private static let help = [
-        ("CAT [<category>]", "List the command categories, or the commands in <category>."),
-        ("DELUSER <username> [<username> ...]", "Delete users and close their connections."),
-        ("GETUSER <username>", "Return the rules of a user."),
-        ("LIST", "List the users and their rules."),
-        ("LOG [<count> | RESET]", "Return or clear the recent refusals on this node."),
-        ("SETUSER <username> [<rule> ...]", "Create or change a user on every node."),
-        ("USERS", "List the user names."),
-        ("WHOAMI", "Return the user of the current connection."),
+    private static let help: KeyValuePairs<String, String> = [
+        "CAT [<category>]": "List the command categories, or the commands in <category>.",
+        "DELUSER <username> [<username> ...]": "Delete users and close their connections.",
+        "GETUSER <username>": "Return the rules of a user.",
+        "LIST": "List the users and their rules.",
+        "LOG [<count> | RESET]": "Return or clear the recent refusals on this node.",
+        "SETUSER <username> [<rule> ...]": "Create or change a user on every node.",
+        "USERS": "List the user names.",
+        "WHOAMI": "Return the user of the current connection.",
     ]
 
     static func reply(from report: AccessReport, as reply: Reply) -> CommandReply {

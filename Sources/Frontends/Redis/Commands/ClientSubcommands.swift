@@ -37,63 +37,37 @@ enum ClientSubcommands {
             return .flag(node.unblock(target, withError: reason == "ERROR"))
         case ("CACHING", 3): return TrackingSubcommands.setCaching(client, arguments)
         case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...): return .ok
-        case ("HELP", 2):
-            return .help(
-                "CLIENT",
-                [
-                    (
-                        "CACHING (YES|NO)",
-                        "Turn tracking on or off for the next command, in OPTIN or OPTOUT mode."
-                    ),
-                    ("GETNAME", "Return the name of the current connection."),
-                    ("ID", "Return the ID of the current connection."),
-                    (
-                        "GETREDIR",
-                        "Return the ID of the client that receives this connection's"
-                            + " invalidation messages: 0 if not redirected, -1 if tracking is"
-                            + " off."
-                    ),
-                    (
-                        "INFO",
-                        "Return information about the current connection, in the format"
-                            + " of CLIENT LIST."
-                    ),
-                    (
-                        "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | USER <name>"
-                            + " | SKIPME <yes|no>",
-                        "Close the connections that match the address or filters."
-                    ),
-                    (
-                        "LIST [TYPE <type>] [ID <id> [<id> ...]]",
-                        "Return information about the Redis clients connected to this node."
-                    ),
-                    (
-                        "REPLY <ON|OFF|SKIP>",
-                        "Turn replies on or off. SKIP suppresses the reply to the next command."
-                    ),
-                    (
-                        "SETINFO <LIB-NAME|LIB-VER> <value>",
-                        "Set the name or version of the client library."
-                    ),
-                    ("SETNAME <name>", "Set the name of the current connection."),
-                    (
-                        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN]"
-                            + " [OPTOUT] [NOLOOP]",
-                        "Control the invalidation messages for client-side caching."
-                    ),
-                    (
-                        "TRACKINGINFO",
-                        "Return the client-side caching settings of the current connection."
-                    ),
-                    (
-                        "UNBLOCK <id> [TIMEOUT|ERROR]",
-                        "Unblock a client of this node that is blocked in a command such"
-                            + " as BLPOP."
-                    ),
-                ])
+        case ("HELP", 2): return .help("CLIENT", help)
         default: return .unknownSubcommand(subcommand, of: "CLIENT")
         }
     }
+
+    private static let help: KeyValuePairs<String, String> = [
+        "CACHING (YES|NO)":
+            "Turn tracking on or off for the next command, in OPTIN or OPTOUT mode.",
+        "GETNAME": "Return the name of the current connection.",
+        "ID": "Return the ID of the current connection.",
+        "GETREDIR":
+            "Return the ID of the client that receives this connection's invalidation"
+            + " messages: 0 if not redirected, -1 if tracking is off.",
+        "INFO":
+            "Return information about the current connection, in the format of CLIENT LIST.",
+        "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | USER <name> | SKIPME"
+            + " <yes|no>":
+            "Close the connections that match the address or filters.",
+        "LIST [TYPE <type>] [ID <id> [<id> ...]]":
+            "Return information about the Redis clients connected to this node.",
+        "REPLY <ON|OFF|SKIP>":
+            "Turn replies on or off. SKIP suppresses the reply to the next command.",
+        "SETINFO <LIB-NAME|LIB-VER> <value>": "Set the name or version of the client library.",
+        "SETNAME <name>": "Set the name of the current connection.",
+        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT]"
+            + " [NOLOOP]":
+            "Control the invalidation messages for client-side caching.",
+        "TRACKINGINFO": "Return the client-side caching settings of the current connection.",
+        "UNBLOCK <id> [TIMEOUT|ERROR]":
+            "Unblock a client of this node that is blocked in a command such as BLPOP.",
+    ]
 
     private static func setReplyMode(
         _ client: RedisConnection, _ arguments: RESPArguments

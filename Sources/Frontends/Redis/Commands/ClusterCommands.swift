@@ -108,36 +108,24 @@ enum ClusterCommands {
             let describe = subcommand == "SLOTS" ? slots : shards
             client.reply(.array(describe(view, node.context.topology?.members ?? [])), &output)
         case ("REPLICAS", 3), ("SLAVES", 3): client.reply(.array([]), &output)
-        case ("HELP", 2):
-            let help = CommandReply.help(
-                "CLUSTER",
-                [
-                    (
-                        "COUNTKEYSINSLOT <slot>",
-                        "Return the number of keys that this node stores in <slot>."
-                    ),
-                    (
-                        "GETKEYSINSLOT <slot> <count>",
-                        "Return up to <count> keys that this node stores in <slot>."
-                    ),
-                    ("INFO", "Return the state of the cluster and how many slots are served."),
-                    ("KEYSLOT <key>", "Return the hash slot of <key>."),
-                    ("MYID", "Return the ID of this node."),
-                    (
-                        "NODES",
-                        "Return the cluster's nodes and the slots that each is the master of."
-                    ),
-                    (
-                        "REPLICAS <node-id>",
-                        "Return an empty list, because every node is reported as a master."
-                    ),
-                    ("SHARDS", "Return each master and its slot ranges."),
-                    ("SLOTS", "Return each slot range and its master."),
-                ])
-            client.reply(help, &output)
+        case ("HELP", 2): client.reply(.help("CLUSTER", help), &output)
         default: client.reply(.unknownSubcommand(subcommand, of: "CLUSTER"), &output)
         }
     }
+
+    private static let help: KeyValuePairs<String, String> = [
+        "COUNTKEYSINSLOT <slot>": "Return the number of keys that this node stores in <slot>.",
+        "GETKEYSINSLOT <slot> <count>":
+            "Return up to <count> keys that this node stores in <slot>.",
+        "INFO": "Return the state of the cluster and how many slots are served.",
+        "KEYSLOT <key>": "Return the hash slot of <key>.",
+        "MYID": "Return the ID of this node.",
+        "NODES": "Return the cluster's nodes and the slots that each is the master of.",
+        "REPLICAS <node-id>":
+            "Return an empty list, because every node is reported as a master.",
+        "SHARDS": "Return each master and its slot ranges.",
+        "SLOTS": "Return each slot range and its master.",
+    ]
 
     /// Returns up to `limit` live keys of one slot and database from the local store.
     private static func keys(

@@ -14,29 +14,7 @@ enum CommandSubcommands {
         case "INFO": return .array((named.isEmpty ? RESPCommandSpec.table : named).map(describe))
         case "COUNT": return .count(RESPCommandSpec.table.count)
         case "LIST": return try list(arguments)
-        case "HELP":
-            return .help(
-                "COMMAND",
-                [
-                    (
-                        "(no subcommand)",
-                        "Return the arity, flags and key positions of all commands."
-                    ),
-                    ("COUNT", "Return the number of commands."),
-                    (
-                        "DOCS [<command> ...]",
-                        "Return the summary and group of the given commands, or of all commands."
-                    ),
-                    ("GETKEYS <full-command>", "Return the keys that a full command accesses."),
-                    (
-                        "INFO [<command> ...]",
-                        "Return the arity, flags and key positions of the given commands."
-                    ),
-                    (
-                        "LIST [FILTERBY <MODULE <name>|ACLCAT <category>|PATTERN <glob>>]",
-                        "Return the names of all commands, optionally filtered."
-                    ),
-                ])
+        case "HELP": return .help("COMMAND", help)
         case "GETKEYS": return keys(arguments)
         case "DOCS":
             let specs = named.isEmpty ? RESPCommandSpec.table : named.compactMap { $0 }
@@ -45,6 +23,18 @@ enum CommandSubcommands {
             return .error("ERR unknown subcommand '\(subcommand)'. Try COMMAND HELP.")
         }
     }
+
+    private static let help: KeyValuePairs<String, String> = [
+        "(no subcommand)": "Return the arity, flags and key positions of all commands.",
+        "COUNT": "Return the number of commands.",
+        "DOCS [<command> ...]":
+            "Return the summary and group of the given commands, or of all commands.",
+        "GETKEYS <full-command>": "Return the keys that a full command accesses.",
+        "INFO [<command> ...]":
+            "Return the arity, flags and key positions of the given commands.",
+        "LIST [FILTERBY <MODULE <name>|ACLCAT <category>|PATTERN <glob>>]":
+            "Return the names of all commands, optionally filtered.",
+    ]
 
     private static func describe(_ spec: RESPCommandSpec?) -> CommandReply {
         guard let spec else { return .null }

@@ -62,24 +62,18 @@ enum ConfigSubcommands {
         case ("RESETSTAT", 2):
             client.commandStats.resetUsage(node)
             return .ok
-        case ("HELP", 2):
-            return .help(
-                "CONFIG",
-                [
-                    (
-                        "GET <pattern> [<pattern> ...]",
-                        "Return the parameters that match the glob-style patterns, with"
-                            + " their values."
-                    ),
-                    ("RESETSTAT", "Reset the statistics reported by INFO."),
-                    (
-                        "SET <name> <value> [<name> <value> ...]",
-                        "Set parameters. Supported: \(mutableSettings.joined(separator: ", "))."
-                    ),
-                ])
+        case ("HELP", 2): return .help("CONFIG", help)
         default: return .unknownSubcommand(subcommand, of: "CONFIG")
         }
     }
+
+    private static let help: KeyValuePairs<String, String> = [
+        "GET <pattern> [<pattern> ...]":
+            "Return the parameters that match the glob-style patterns, with their values.",
+        "RESETSTAT": "Reset the statistics reported by INFO.",
+        "SET <name> <value> [<name> <value> ...]":
+            "Set parameters. Supported: \(mutableSettings.joined(separator: ", ")).",
+    ]
 
     /// Implements CONFIG SET. If any parameter is rejected, none is changed.
     private static func set(

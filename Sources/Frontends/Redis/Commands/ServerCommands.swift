@@ -125,21 +125,17 @@ enum ServerCommands {
             }
             let found = count < 0 ? entries[...] : entries.prefix(count)
             return .array(found.map(describe))
-        case ("HELP", 2):
-            return .help(
-                "SLOWLOG",
-                [
-                    (
-                        "GET [<count>]",
-                        "Return the newest <count> entries of the slow log (default 10,"
-                            + " -1 for all)."
-                    ),
-                    ("LEN", "Return the number of entries in the slow log."),
-                    ("RESET", "Clear the slow log."),
-                ])
+        case ("HELP", 2): return .help("SLOWLOG", slowlogHelp)
         default: return .unknownSubcommand(subcommand, of: "SLOWLOG")
         }
     }
+
+    private static let slowlogHelp: KeyValuePairs<String, String> = [
+        "GET [<count>]":
+            "Return the newest <count> entries of the slow log (default 10, -1 for all).",
+        "LEN": "Return the number of entries in the slow log.",
+        "RESET": "Clear the slow log.",
+    ]
 
     private static func describe(_ entry: CommandMonitoring.SlowlogEntry) -> CommandReply {
         .array([
@@ -171,24 +167,18 @@ enum ServerCommands {
             if shouldReset { client.commandStats.resetSpikes() }
             return .flag(shouldReset)
         case ("HISTOGRAM", 2...): return histogram(client, arguments, node)
-        case ("HELP", 2):
-            return .help(
-                "LATENCY",
-                [
-                    (
-                        "HISTOGRAM [<command> ...]",
-                        "Return a cumulative latency histogram for each command, in microseconds."
-                    ),
-                    (
-                        "HISTORY command",
-                        "Return the latency spikes that reached latency-monitor-threshold."
-                    ),
-                    ("LATEST", "Return the latest and the highest latency spike."),
-                    ("RESET [command]", "Clear the recorded latency spikes."),
-                ])
+        case ("HELP", 2): return .help("LATENCY", latencyHelp)
         default: return .unknownSubcommand(subcommand, of: "LATENCY")
         }
     }
+
+    private static let latencyHelp: KeyValuePairs<String, String> = [
+        "HISTOGRAM [<command> ...]":
+            "Return a cumulative latency histogram for each command, in microseconds.",
+        "HISTORY command": "Return the latency spikes that reached latency-monitor-threshold.",
+        "LATEST": "Return the latest and the highest latency spike.",
+        "RESET [command]": "Clear the recorded latency spikes.",
+    ]
 
     private static func histogram(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
