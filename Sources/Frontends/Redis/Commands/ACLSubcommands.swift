@@ -8,9 +8,7 @@ enum ACLSubcommands {
     /// The part of an `AccessReport` that a subcommand returns.
     enum Reply { case ok, changedCount, names, rules }
 
-    static func run(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> CommandReply? {
+    static let handler = replying { (client, arguments, node) throws(CommandFailure) in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let rest = arguments.dropFirst(2).compactMap { String(validating: $0, as: UTF8.self) }
         guard rest.count == arguments.count - 2 else {

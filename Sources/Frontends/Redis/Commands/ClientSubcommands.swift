@@ -6,9 +6,7 @@ package import GrepvineServices
 
 /// The subcommands of CLIENT.
 enum ClientSubcommands {
-    static func run(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> CommandReply? {
+    static let handler = replying { (client, arguments, node) throws(CommandFailure) in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("ID", 2): return .integer(Int64(clamping: client.id))

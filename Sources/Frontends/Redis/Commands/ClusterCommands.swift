@@ -15,8 +15,7 @@ enum ClusterCommands {
                 Subcommands("countkeysinslot getkeysinslot keyslot", []),
                 Subcommands("help info myid nodes shards slots", []),
                 Subcommands("replicas slaves", [.admin, .dangerous]),
-            ]
-        ) { cluster($0, $1, node: $2, output: &$3) }
+            ], cluster)
     ]
 
     /// Connection modes of Redis Cluster, which have no effect here.
@@ -73,10 +72,7 @@ enum ClusterCommands {
         return isQueued ? nil : node.context.redirection(for: slot, node.replica)
     }
 
-    private static func cluster(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+    private static let cluster: RESPCommandSpec.Handler = { client, arguments, node, output in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("KEYSLOT", 3):

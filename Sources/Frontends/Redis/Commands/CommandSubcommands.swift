@@ -4,9 +4,7 @@ import GrepvineEngine
 
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
-    static func run(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> CommandReply {
+    static let handler = replying { (_, arguments, _) throws(CommandFailure) in
         let subcommand = arguments.count > 1 ? String(argument: arguments[1]).uppercasedKeyword : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }
         switch subcommand {

@@ -45,9 +45,7 @@ enum ConfigSubcommands {
         ]
     }
 
-    static func run(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply? {
+    static let handler = replying { client, arguments, node in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("GET", 3...):

@@ -8,22 +8,17 @@ import GrepvineTransport
 /// Commands that inspect or change the connection itself.
 enum ConnectionCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(.ping) {
-            ping($0, $1, output: &$3)
-        },
-        RESPCommandSpec(.echo) {
-            client, arguments, _, output in
+        RESPCommandSpec(.ping, ping),
+        RESPCommandSpec(.echo) { client, arguments, _, output in
             client.reply(&output) { $0.appendBulk(arguments[1]) }
         },
         RESPCommandSpec(
             "hello", -1, "connection",
             "Selects RESP2 or RESP3, optionally logs in, and returns the server's properties.",
-            traits: [.fast, .skipMonitor, .noAuthentication]
-        ) { hello($0, $1, node: $2, output: &$3) },
+            traits: [.fast, .skipMonitor, .noAuthentication], hello),
         RESPCommandSpec(
             "auth", -2, "connection", "Logs in with a user name and a password, or with a token.",
-            traits: [.fast, .skipMonitor, .noAuthentication]
-        ) { auth($0, $1, node: $2, output: &$3) },
+            traits: [.fast, .skipMonitor, .noAuthentication], auth),
         RESPCommandSpec(
             "client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP.",
             traits: [.keepsCaching, .setsCaching],
@@ -32,12 +27,11 @@ enum ConnectionCommands {
                 Subcommands("setinfo setname tracking trackinginfo", .connection),
                 Subcommands("reply", .connection, traits: .noMulti),
                 Subcommands("kill list no-evict unblock", [.admin, .dangerous, .connection]),
-            ], replying(ClientSubcommands.run)),
-        RESPCommandSpec(.select, replying(select)),
+            ], ClientSubcommands.handler),
+        RESPCommandSpec(.select, select),
         RESPCommandSpec(
             "reset", 1, "connection", "Resets the connection to its initial state.",
-            traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication], replying(reset)
-        ),
+            traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication], reset),
         RESPCommandSpec(
             "quit", -1, "connection", "Closes the connection.",
             traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
@@ -52,13 +46,10 @@ enum ConnectionCommands {
         RESPCommandSpec(
             "consistency", -1, "grepvine",
             "Returns or sets the connection's consistency level: ONE, LOCAL_QUORUM, QUORUM or ALL.",
-            traits: .fast, categories: .connection, replying(consistency))
+            traits: .fast, categories: .connection, consistency)
     ]
 
-    private static func auth(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+    private static let auth: RESPCommandSpec.Handler = { client, arguments, node, output in
         guard arguments.count <= 3 else {
             return client.reply(error: CommandFailure.syntax.text, &output)
         }
@@ -74,9 +65,7 @@ enum ConnectionCommands {
         client.logIn(credentials, hello: nil, node: node, output: &output)
     }
 
-    private static func reset(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let reset = replying { client, _, node in
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         node.stopTracking(client.id)
@@ -86,9 +75,7 @@ enum ConnectionCommands {
         return .status("RESET")
     }
 
-    private static func ping(
-        _ client: RedisConnection, _ arguments: RESPArguments, output: inout IOBuffer
-    ) {
+    private static let ping: RESPCommandSpec.Handler = { client, arguments, _, output in
         if client.state.isSubscribed, client.state.version == .two, arguments.count < 3 {
             return client.reply(&output) {
                 $0.appendArrayHeader(2)
@@ -105,10 +92,7 @@ enum ConnectionCommands {
         }
     }
 
-    private static func hello(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+    private static let hello: RESPCommandSpec.Handler = { client, arguments, node, output in
         do throws(CommandFailure) {
             var options = try HelloOptions(arguments, client.state)
             if let credentials = options.credentials.take() {
@@ -125,9 +109,7 @@ enum ConnectionCommands {
         }
     }
 
-    private static func select(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> CommandReply {
+    private static let select = replying { (client, arguments, _) throws(CommandFailure) in
         guard let number = Int(String(decoding: arguments[1], as: UTF8.self)) else {
             throw .notInteger
         }
@@ -140,9 +122,7 @@ enum ConnectionCommands {
 
     /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
     /// levels.
-    private static func consistency(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let consistency = replying { client, arguments, node in
         if arguments.count == 1 {
             let read = client.state.readLevel ?? node.context.configuration.readConsistency
             let write = client.state.writeLevel ?? node.context.configuration.writeConsistency

@@ -21,7 +21,7 @@ enum DataCommands {
         case .type: reading(.type)
         case .ttl(let milliseconds): reading(.ttl(milliseconds: milliseconds))
         case .expiryTime(let milliseconds): reading(.expiryTime(milliseconds: milliseconds))
-        case .set: submitting(StringCommands.set)
+        case .set: StringCommands.set
         case .setWithTTL(let milliseconds): StringCommands.setWithTTL(inSeconds: !milliseconds)
         case .delete:
             submitting {

@@ -9,18 +9,16 @@ import GrepvineTransport
 enum KeyspaceCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(.touch, DataCommands.reading(.existingCount)),
-        RESPCommandSpec(.dbsize, submitting(countKeys)),
-        RESPCommandSpec(.keys, submitting(listKeys)),
-        RESPCommandSpec(.randomkey, submitting(randomKey)),
-        RESPCommandSpec(.scan, submitting(scan)),
+        RESPCommandSpec(.dbsize, countKeys),
+        RESPCommandSpec(.keys, listKeys),
+        RESPCommandSpec(.randomkey, randomKey),
+        RESPCommandSpec(.scan, scan),
         RESPCommandSpec(.flushall, flushing(onlyDatabase: false)),
         RESPCommandSpec(.flushdb, flushing(onlyDatabase: true)),
     ]
 
     /// Implements DBSIZE.
-    private static func countKeys(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> PendingCommand {
+    private static let countKeys = submitting { (client, arguments, _) throws(CommandFailure) in
         let filter = client.keyFilter(for: arguments)
         // Nodes keep a count only of the whole of database 0.
         let scansAll =
@@ -29,18 +27,14 @@ enum KeyspaceCommands {
     }
 
     /// Implements KEYS.
-    private static func listKeys(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> PendingCommand {
+    private static let listKeys = submitting { (client, arguments, _) throws(CommandFailure) in
         var filter = client.keyFilter(for: arguments)
         filter.pattern = Array(arguments[1])
         return try start(KeyScan(format: .allKeys, filter: filter, scansAll: true))
     }
 
     /// Implements RANDOMKEY.
-    private static func randomKey(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> PendingCommand {
+    private static let randomKey = submitting { (client, arguments, node) throws(CommandFailure) in
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
         if node.store.liveKeys > 1000 {
             keyScan.cursor = node.keyspaceQueries.randomCursor(node.context, node.replica)
@@ -51,9 +45,7 @@ enum KeyspaceCommands {
         return try start(keyScan)
     }
 
-    private static func scan(_ client: RedisConnection, _ arguments: RESPArguments, _ node: Node)
-        throws(CommandFailure) -> PendingCommand
-    {
+    private static let scan = submitting { (client, arguments, _) throws(CommandFailure) in
         guard let cursor = UInt64(String(decoding: arguments[1], as: UTF8.self)) else {
             throw .error("ERR invalid cursor")
         }

@@ -46,7 +46,7 @@ enum PubSubCommands {
             subcommands: [
                 Subcommands("channels numpat shardchannels", .pubSub),
                 Subcommands("numsub shardnumsub", .pubSub, reach: .channels(from: 2)),
-            ], replying(pubsub)),
+            ], pubsub),
     ]
 
     /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
@@ -122,9 +122,7 @@ enum PubSubCommands {
     }
 
     /// Implements the PUBSUB subcommands.
-    private static func pubsub(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply? {
+    private static let pubsub = replying { client, arguments, node in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let isShard = subcommand.hasPrefix("SHARD")
         if let error = lengthError(in: arguments.dropFirst(2), isShard: isShard) {

@@ -21,13 +21,13 @@ enum ScriptingCommands {
         RESPCommandSpec(
             "script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH.",
             subcommands: [Subcommands("exists flush kill load", .scripting)], exec: .scriptLoad,
-            replying(script)),
+            script),
         RESPCommandSpec(
             "function", -2, "scripting",
             "Accepts LIST and FLUSH only. Functions are not supported; use EVAL.",
             subcommands: [
                 Subcommands("flush", [.write, .scripting]), Subcommands("list", .scripting),
-            ], replying(function)),
+            ], function),
     ]
 
     /// Implements `EVAL script numkeys [key …] [argument …]`. For EVALSHA, the first argument is
@@ -74,9 +74,7 @@ enum ScriptingCommands {
             .contains("no-writes")
     }
 
-    private static func function(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let function = replying { _, arguments, _ in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch subcommand {
         case "LIST": return .array([])
@@ -86,9 +84,7 @@ enum ScriptingCommands {
         }
     }
 
-    private static func script(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let script = replying { _, arguments, node in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("LOAD", 3):

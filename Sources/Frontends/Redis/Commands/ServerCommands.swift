@@ -13,7 +13,7 @@ enum ServerCommands {
             "Returns details about the supported commands. See COMMAND HELP.",
             categories: .connection,
             subcommands: [Subcommands("count docs getkeys help info list", .connection)],
-            replying(CommandSubcommands.run)),
+            CommandSubcommands.handler),
         RESPCommandSpec(
             "info", -1, "server", "Returns information and statistics about this node.",
             traits: .dangerous, categories: [], info),
@@ -23,19 +23,19 @@ enum ServerCommands {
             traits: .skipMonitor,
             subcommands: [
                 Subcommands("get resetstat set", [.admin, .dangerous]), Subcommands("help", []),
-            ], replying(ConfigSubcommands.run)),
+            ], ConfigSubcommands.handler),
         RESPCommandSpec(
             "slowlog", -2, "server", "Reads or resets this node's log of slow commands.",
             subcommands: [
                 Subcommands("get len reset", [.admin, .dangerous]), Subcommands("help", []),
-            ], replying(slowlog)),
+            ], slowlog),
         RESPCommandSpec(
             "latency", -2, "server",
             "Reports how long commands waited for replicas. See LATENCY HELP.",
             subcommands: [
                 Subcommands("histogram history latest reset", [.admin, .dangerous]),
                 Subcommands("help", []),
-            ], replying(latency)),
+            ], latency),
         RESPCommandSpec(
             "monitor", 1, "server",
             "Streams every command that this node receives from Redis clients.", traits: .dangerous
@@ -51,52 +51,43 @@ enum ServerCommands {
                 Subcommands("getuser list log users", [.admin, .dangerous]),
                 Subcommands("deluser setuser", [.admin, .dangerous], traits: .auditedByNode),
                 Subcommands("cat help whoami", []),
-            ], replying(ACLSubcommands.run)),
+            ], ACLSubcommands.handler),
         RESPCommandSpec(
             "module", -2, "server", "Returns an empty list for LIST. Modules are not supported.",
-            subcommands: [Subcommands("list", [.admin, .dangerous])], replying(module)),
+            subcommands: [Subcommands("list", [.admin, .dangerous])], module),
         RESPCommandSpec(
             "wait", 3, "generic",
             "Returns the number of additional replicas that the write consistency"
-                + " level guarantees.", categories: [.connection, .blocking], replying(wait)),
-        RESPCommandSpec(.time, replying(time)),
+                + " level guarantees.", categories: [.connection, .blocking], wait),
+        RESPCommandSpec(.time, time),
         RESPCommandSpec(
             "role", 1, "server", "Returns the replication role, which is master on every node.",
             traits: [.fast, .dangerous],
             replying { _, _, _ in .array([.text("master"), .integer(0), .array([])]) }),
     ]
 
-    private static func info(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node,
-        output: inout IOBuffer
-    ) {
+    private static let info: RESPCommandSpec.Handler = { client, arguments, node, output in
         let sections = arguments.dropFirst().map { String(argument: $0).lowercasedKeyword }
         let report = InfoReport.info(
             node, client.commandStats, sections: sections, scope: client.scope(of: arguments))
         client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
     }
 
-    private static func time(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let time = replying { _, _, node in
         let milliseconds = node.now.wall.milliseconds
         return .texts([String(milliseconds / 1000), String(milliseconds % 1000 * 1000)])
     }
 
     /// Implements WAIT without blocking: an acknowledged write is already on as many replicas as
     /// its consistency level requires. At LOCAL_QUORUM that depends on the key, and may be one.
-    private static func wait(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let wait = replying { client, _, node in
         let owners = node.context.topology?.ownersPerPartition ?? 1
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         let holders = level == .localQuorum ? 1 : level.repliesNeeded(of: owners)
         return .count(max(0, holders - 1))
     }
 
-    private static func module(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let module = replying { _, arguments, _ in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         guard subcommand == "LIST" else {
             return .unknownSubcommand(subcommand, of: "MODULE LIST or MODULE")
@@ -104,9 +95,7 @@ enum ServerCommands {
         return .array([])
     }
 
-    private static func slowlog(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let slowlog = replying { client, arguments, _ in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         // An entry holds only the start of a key, which cannot be matched against patterns.
         let seesAll = client.caller.permissions.scope(for: .administrative("slowlog|get")) == nil
@@ -145,9 +134,7 @@ enum ServerCommands {
         ])
     }
 
-    private static func latency(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) -> CommandReply {
+    private static let latency = replying { client, arguments, node in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let spikes = client.commandStats.spikes
         func sample(_ spike: CommandMonitoring.LatencySpike) -> [CommandReply] {

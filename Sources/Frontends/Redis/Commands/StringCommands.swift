@@ -8,12 +8,10 @@ import GrepvineTransport
 enum StringCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(.mget, DataCommands.reading(.values)),
-        RESPCommandSpec(.mset, submitting(setPairs)),
+        RESPCommandSpec(.mset, setPairs),
     ]
 
-    static func set(_ client: RedisConnection, _ arguments: RESPArguments, _ node: Node)
-        throws(CommandFailure) -> PendingCommand
-    {
+    static let set = submitting { (client, arguments, node) throws(CommandFailure) in
         guard !SetOptions.needsAtomicCommand(arguments) else {
             return DataCommands.write(client, arguments)
         }
@@ -45,9 +43,7 @@ enum StringCommands {
     }
 
     /// Implements MSET, which writes nothing if any key or value is invalid.
-    private static func setPairs(
-        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> PendingCommand {
+    private static let setPairs = submitting { (client, arguments, node) throws(CommandFailure) in
         guard arguments.count % 2 == 1 else {
             throw .error("ERR wrong number of arguments for 'mset' command")
         }

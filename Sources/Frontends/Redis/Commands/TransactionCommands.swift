@@ -10,23 +10,18 @@ enum TransactionCommands {
         RESPCommandSpec(
             "multi", 1, "transactions",
             "Starts a transaction: the following commands are queued until EXEC.",
-            traits: [.fast, .keepsCaching, .notQueued]
-        ) { client, _, _, output in multi(client, output: &output) },
+            traits: [.fast, .keepsCaching, .notQueued], multi),
         RESPCommandSpec(
             "exec", 1, "transactions", "Runs the queued commands as one atomic transaction.",
-            traits: [.runsQueue, .notQueued]
-        ) { exec($0, $1, node: $2, output: &$3) },
+            traits: [.runsQueue, .notQueued], exec),
         RESPCommandSpec(
             "discard", 1, "transactions", "Discards the queued commands and ends the transaction.",
-            traits: [.fast, .notQueued]
-        ) {
-            client, _, _, output in discard(client, output: &output)
-        },
+            traits: [.fast, .notQueued], discard),
         RESPCommandSpec(
             "watch", -2, "transactions",
             "Watches keys, so that the next EXEC is aborted if any of them changes.",
             keys: KeySpec((1, -1, 1)), traits: [.fast, .uncached, .notQueued], access: ([], []),
-            submitting(watch)),
+            watch),
         RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.", traits: .fast) {
             client, _, _, output in
             client.state.watched = nil
@@ -67,7 +62,7 @@ enum TransactionCommands {
         client.reply(error: text, &output)
     }
 
-    private static func multi(_ client: RedisConnection, output: inout IOBuffer) {
+    private static let multi: RESPCommandSpec.Handler = { client, _, _, output in
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR MULTI calls can not be nested", &output)
         }
@@ -75,7 +70,7 @@ enum TransactionCommands {
         client.reply(&output) { $0.appendOK() }
     }
 
-    private static func discard(_ client: RedisConnection, output: inout IOBuffer) {
+    private static let discard: RESPCommandSpec.Handler = { client, _, _, output in
         guard client.state.multiState != nil else {
             return client.reply(error: "ERR DISCARD without MULTI", &output)
         }
@@ -85,9 +80,7 @@ enum TransactionCommands {
 
     private static let maxWatchedKeys = 100_000
 
-    private static func watch(_ client: RedisConnection, _ arguments: RESPArguments, _ node: Node)
-        throws(CommandFailure) -> PendingCommand
-    {
+    private static let watch = submitting { (client, arguments, _) throws(CommandFailure) in
         guard client.state.multiState == nil else {
             client.state.multiState?.isAborted = true
             throw .error("ERR WATCH inside MULTI is not allowed")
@@ -109,10 +102,7 @@ enum TransactionCommands {
     /// Runs the queued commands. Commands on a single key run as one atomic command, which is
     /// cheaper than a transaction, unless it is a watched key without a record (rule C9). A block
     /// that would have to wait for its turn joins the connection's other transactions instead.
-    private static func exec(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+    private static let exec: RESPCommandSpec.Handler = { client, arguments, node, output in
         guard let multiState = client.state.multiState else {
             return client.reply(error: "ERR EXEC without MULTI", &output)
         }
