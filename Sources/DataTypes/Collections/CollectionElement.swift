@@ -133,17 +133,14 @@ extension AtomicCommand {
                 throw .error("ERR invalid cursor")
             }
             var (glob, count, hasValues): ([UInt8]?, Int, Bool) = (nil, 10, type != .set)
-            var index = 2
-            while index < arguments.count {
-                switch try arguments.option(index) {
-                case "MATCH": glob = RedisGlob.simplified(try arguments.copy(index + 1))
-                case "COUNT": count = try arguments.count(index + 1)
-                case "NOVALUES", "NOSCORES":
-                    hasValues = false
-                    index -= 1
+            var reader = OptionReader(arguments, from: 2)
+            while let option = try reader.next() {
+                switch option {
+                case "MATCH": glob = RedisGlob.simplified(try reader.bytes())
+                case "COUNT": count = try reader.count()
+                case "NOVALUES", "NOSCORES": hasValues = false
                 default: throw .syntax
                 }
-                index += 2
             }
             if let text = glob.flatMap(RedisGlob.lengthError) { throw .error(text) }
             let page = try table.page(from: NameHashSortKey(number: cursor), count: count)

@@ -11,20 +11,18 @@ extension AtomicCommand {
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             var (condition, keepsTTL, expiry): (String?, Bool, GrepvineTime?) = (nil, false, nil)
-            var index = 1
-            while try arguments.option(index) != "FIELDS" {
-                let option = try arguments.option(index)
+            var reader = OptionReader(arguments, from: 1)
+            while try arguments.option(reader.index) != "FIELDS" {
+                let option = try reader.keyword()
                 switch option {
                 case "FNX", "FXX": condition = option
                 case "KEEPTTL": keepsTTL = true
                 case "EX", "PX", "EXAT", "PXAT":
-                    index += 1
-                    expiry = try fieldExpiry(option, arguments, at: index, context)
+                    expiry = try fieldExpiry(option, arguments, at: reader.advance(), context)
                 default: throw .syntax
                 }
-                index += 1
             }
-            let pairs = try fieldArguments(arguments, index, argumentsPerField: 2)
+            let pairs = try fieldArguments(arguments, reader.index, argumentsPerField: 2)
             let names = stride(from: 0, to: pairs.count, by: 2).map { pairs[$0] }
             let old = try hash.elements(named: names)
             if let condition, old.contains(where: { ($0 != nil) != (condition == "FXX") }) {

@@ -40,16 +40,16 @@ enum JSONCommands {
         (value, arguments, context) throws(CommandFailure) in
         let document = try AtomicCommand.stringValue(value)?.bytes
         let limit = min(maxPaths, maxScannedBytes / max(1, document?.count ?? 0))
-        var (layout, texts, index) = (JSONExcerpt.Layout(), [[UInt8]](), 1)
-        while index < arguments.count {
-            switch try arguments.option(index) {
-            case "INDENT": (layout.indent, index) = (try arguments.copy(index + 1), index + 1)
-            case "NEWLINE": (layout.newline, index) = (try arguments.copy(index + 1), index + 1)
-            case "SPACE": (layout.space, index) = (try arguments.copy(index + 1), index + 1)
+        var (layout, texts) = (JSONExcerpt.Layout(), [[UInt8]]())
+        var reader = OptionReader(arguments, from: 1)
+        while let option = try reader.next() {
+            switch option {
+            case "INDENT": layout.indent = try reader.bytes()
+            case "NEWLINE": layout.newline = try reader.bytes()
+            case "SPACE": layout.space = try reader.bytes()
             case "NOESCAPE": break
-            default: texts.append(try arguments.copy(index))
+            default: texts.append(try arguments.copy(reader.index - 1))
             }
-            index += 1
         }
         guard texts.count <= limit else {
             throw .error("ERR \(texts.count) paths, the limit for this document is \(limit)")

@@ -42,16 +42,13 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             var target = try arguments.copy(2)
             var isReplacing = false
-            var position = 3
-            while position < arguments.count {
-                switch try arguments.option(position) {
+            var reader = OptionReader(arguments, from: 3)
+            while let option = try reader.next() {
+                switch option {
                 case "REPLACE": isReplacing = true
-                case "DB":
-                    position += 1
-                    target = try key(target, movedTo: try arguments.copy(position))
+                case "DB": target = try key(target, movedTo: try reader.bytes())
                 default: throw .syntax
                 }
-                position += 1
             }
             return .flag(
                 try copy(&transaction, from: try arguments.copy(1), to: target, isReplacing))

@@ -32,27 +32,18 @@ extension TransactionContext {
         var target: [UInt8]?
 
         init(_ arguments: CommandArguments) throws(CommandFailure) {
-            var index = 2
-            while index < arguments.count {
-                switch try arguments.option(index) {
+            var reader = OptionReader(arguments, from: 2)
+            while let option = try reader.next() {
+                switch option {
                 case "ASC": isReversed = false
                 case "DESC": isReversed = true
                 case "ALPHA": isAlphabetic = true
-                case "BY":
-                    index += 1
-                    by = try arguments.copy(index)
-                case "GET":
-                    index += 1
-                    gets.append(try arguments.copy(index))
-                case "STORE":
-                    index += 1
-                    target = try arguments.copy(index)
-                case "LIMIT":
-                    limit = (try arguments.count(index + 1), try arguments.count(index + 2))
-                    index += 2
+                case "BY": by = try reader.bytes()
+                case "GET": gets.append(try reader.bytes())
+                case "STORE": target = try reader.bytes()
+                case "LIMIT": limit = (try reader.count(), try reader.count())
                 default: throw .syntax
                 }
-                index += 1
             }
         }
     }

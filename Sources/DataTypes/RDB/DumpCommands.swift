@@ -32,18 +32,15 @@ extension AtomicCommand {
         let ttl = try arguments.integer(1)
         guard ttl >= 0 else { throw .error("ERR Invalid TTL value, must be >= 0") }
         var (isReplacing, isAbsolute) = (false, false)
-        var index = 3
-        while index < arguments.count {
-            switch try arguments.option(index) {
+        var reader = OptionReader(arguments, from: 3)
+        while let option = try reader.next() {
+            switch option {
             case "REPLACE": isReplacing = true
             case "ABSTTL": isAbsolute = true
             // These eviction hints are validated and ignored.
-            case "IDLETIME", "FREQ":
-                index += 1
-                guard try arguments.integer(index) >= 0 else { throw .syntax }
+            case "IDLETIME", "FREQ": guard try reader.integer() >= 0 else { throw .syntax }
             default: throw .syntax
             }
-            index += 1
         }
         guard value == nil || isReplacing else {
             throw .error("BUSYKEY Target key name already exists.")

@@ -20,24 +20,22 @@ struct SetOperationOptions {
 
     init(_ arguments: CommandArguments, countAt position: Int) throws(CommandFailure) {
         self.init(try TransactionContext.keys(arguments, countAt: position), onlySets: false)
-        var index = position + 1 + keys.count
-        while index < arguments.count {
-            switch try arguments.option(index) {
+        var reader = OptionReader(arguments, from: position + 1 + keys.count)
+        while let option = try reader.next() {
+            switch option {
             case "WEIGHTS":
                 for key in keys.indices {
-                    guard let weight = AtomicCommand.parseDouble(try arguments[index + 1 + key])
-                    else { throw .error("ERR weight value is not a float") }
+                    guard let weight = AtomicCommand.parseDouble(try reader.bytes()) else {
+                        throw .error("ERR weight value is not a float")
+                    }
                     weights[key] = weight
                 }
-                index += keys.count
             case "AGGREGATE":
-                index += 1
-                aggregate = try arguments.option(index)
+                aggregate = try reader.keyword()
                 guard ["SUM", "MIN", "MAX"].contains(aggregate) else { throw .syntax }
             case "WITHSCORES": withScores = true
             default: throw .syntax
             }
-            index += 1
         }
     }
 

@@ -324,19 +324,17 @@ struct RangeQuery {
         throws(CommandFailure)
     {
         self.isReversed = isReversed
-        var (kind, index) = (kind, 3)
-        while index < arguments.count {
-            switch try arguments.option(index) {
+        var kind = kind
+        var reader = OptionReader(arguments, from: 3)
+        while let option = try reader.next() {
+            switch option {
             case "BYSCORE": kind = .score
             case "BYLEX": kind = .name
             case "REV": self.isReversed = true
             case "WITHSCORES": withScores = true
-            case "LIMIT":
-                limit = (try arguments.count(index + 1), try arguments.count(index + 2))
-                index += 2
+            case "LIMIT": limit = (try reader.count(), try reader.count())
             default: throw .syntax
             }
-            index += 1
         }
         guard limit == nil || kind != .rank else {
             throw .error(

@@ -113,26 +113,19 @@ extension AtomicCommand {
         }
         var (time, count): (Int64, Int64?) = (now, nil)
         var (isForced, isJustID) = (false, false)
-        while index < arguments.count {
-            switch try arguments.option(index) {
+        var reader = OptionReader(arguments, from: index)
+        while let option = try reader.next() {
+            switch option {
             case "FORCE": isForced = true
             case "JUSTID": isJustID = true
-            case "IDLE":
-                index += 1
-                time = now - StreamValue.clamped(try arguments.integer(index))
-            case "TIME":
-                index += 1
-                time = try arguments.integer(index)
-            case "RETRYCOUNT":
-                index += 1
-                count = try arguments.integer(index)
+            case "IDLE": time = now - StreamValue.clamped(try reader.integer())
+            case "TIME": time = try reader.integer()
+            case "RETRYCOUNT": count = try reader.integer()
             case "LASTID":
-                index += 1
                 stream.groups[position].lastDeliveredID = max(
-                    stream.groups[position].lastDeliveredID, try entryID(arguments.copy(index)))
+                    stream.groups[position].lastDeliveredID, try entryID(reader.bytes()))
             default: throw invalidEntryID
             }
-            index += 1
         }
         stream.groups[position].markSeen(consumer, at: now)
         try stream.prepare(ids)
@@ -165,17 +158,15 @@ extension AtomicCommand {
         let (consumer, idle) = (try arguments.copy(2), try arguments.integer(3))
         let range = try StreamIDRange(arguments.copy(4), Array("+".utf8))
         var (limit, isJustID) = (100, false)
-        var index = 5
-        while index < arguments.count {
-            switch try arguments.option(index) {
+        var reader = OptionReader(arguments, from: 5)
+        while let option = try reader.next() {
+            switch option {
             case "COUNT":
-                index += 1
-                limit = try arguments.count(index)
+                limit = try reader.count()
                 guard limit > 0 else { throw .error("ERR COUNT must be > 0") }
             case "JUSTID": isJustID = true
             default: throw .syntax
             }
-            index += 1
         }
         let now = context.now.milliseconds
         stream.groups[position].markSeen(consumer, at: now)

@@ -65,24 +65,19 @@ extension TransactionContext {
         var isNoAck = false
 
         init(_ arguments: CommandArguments, from start: Int) throws(CommandFailure) {
-            var index = start
-            while try arguments.option(index) != "STREAMS" {
-                switch try arguments.option(index) {
+            var reader = OptionReader(arguments, from: start)
+            while case let option = try reader.keyword(), option != "STREAMS" {
+                switch option {
                 case "COUNT":
-                    index += 1
-                    let count = try arguments.count(index)
+                    let count = try reader.count()
                     limit = count > 0 ? count : .max
                 case "BLOCK":
-                    index += 1
-                    guard try arguments.integer(index) >= 0 else {
-                        throw .error("ERR timeout is negative")
-                    }
+                    guard try reader.integer() >= 0 else { throw .error("ERR timeout is negative") }
                 case "NOACK" where start > 1: isNoAck = true
                 default: throw .syntax
                 }
-                index += 1
             }
-            let rest = arguments.copies(from: index + 1)
+            let rest = arguments.copies(from: reader.index)
             guard !rest.isEmpty, rest.count % 2 == 0 else {
                 throw .error(
                     "ERR Unbalanced '\(arguments.name)' list of streams: for each stream key an"
@@ -170,18 +165,16 @@ extension TransactionContext {
     ) throws(CommandFailure) -> Bool {
         guard subcommand == "CREATE" || subcommand == "SETID" else { return false }
         var createsStream = false
-        var index = 5
-        while index < arguments.count {
-            switch try arguments.option(index) {
+        var reader = OptionReader(arguments, from: 5)
+        while let option = try reader.next() {
+            switch option {
             case "MKSTREAM" where subcommand == "CREATE": createsStream = true
             case "ENTRIESREAD":
-                index += 1
-                guard try arguments.integer(index) >= -1 else {
+                guard try reader.integer() >= -1 else {
                     throw .error("ERR value for ENTRIESREAD must be positive or -1")
                 }
             default: throw .syntax
             }
-            index += 1
         }
         return createsStream
     }

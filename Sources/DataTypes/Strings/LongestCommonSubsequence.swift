@@ -9,18 +9,15 @@ extension TransactionContext {
         ) {
             (transaction, arguments) throws(CommandFailure) in
             var options = LongestCommonSubsequence.ReplyOptions()
-            var index = 3
-            while index < arguments.count {
-                switch String(decoding: try arguments[index], as: UTF8.self).uppercasedKeyword {
+            var reader = OptionReader(arguments, from: 3)
+            while let option = try reader.next() {
+                switch option {
                 case "LEN": options.returnsLength = true
                 case "IDX": options.returnsIndexes = true
                 case "WITHMATCHLEN": options.withMatchLength = true
-                case "MINMATCHLEN":
-                    index += 1
-                    options.minMatchLength = try arguments.count(index)
+                case "MINMATCHLEN": options.minMatchLength = try reader.count()
                 default: throw .syntax
                 }
-                index += 1
             }
             guard !(options.returnsLength && options.returnsIndexes) else {
                 throw .error("ERR If you want both the length and indexes, please just use IDX.")

@@ -165,22 +165,19 @@ extension AtomicCommand {
         var hasExpiry = false
         var returnsOld = false
         var isConditionMet = true
-        var index = 2
-        while index < arguments.count {
-            let option = try arguments.option(index)
+        var reader = OptionReader(arguments, from: 2)
+        while let option = try reader.next() {
             switch option {
             case "GET": returnsOld = true
             case "KEEPTYPE":
                 guard let type = value?.contentType, !type.isCollection else { break }
                 new = StoredValue(new.bytes, type, expiry: new.expiry)
             case "CONTENTTYPE":
-                index += 1
-                guard index < arguments.count,
-                    let type = UInt8(exactly: try arguments.integer(index)).map({
-                        GrepvineContentType(rawValue: $0)
-                    }),
-                    [.bytes, .text, .json].contains(type)
-                else { throw .syntax }
+                guard !reader.isAtEnd, let tag = UInt8(exactly: try reader.integer()) else {
+                    throw .syntax
+                }
+                let type = GrepvineContentType(rawValue: tag)
+                guard [.bytes, .text, .json].contains(type) else { throw .syntax }
                 new = StoredValue(new.bytes, type, expiry: new.expiry)
             case "NX", "XX", "IFEQ":
                 guard condition == nil else { throw .syntax }
@@ -189,9 +186,8 @@ extension AtomicCommand {
                 case "NX": isConditionMet = value == nil
                 case "XX": isConditionMet = value != nil
                 default:
-                    index += 1
-                    guard index < arguments.count else { throw .syntax }
-                    let expected = try arguments[index]
+                    guard !reader.isAtEnd else { throw .syntax }
+                    let expected = try arguments[reader.advance()]
                     isConditionMet = try stringValue(value)?.bytes[...] == expected
                 }
             case "KEEPTTL", "EX", "PX", "EXAT", "PXAT":
@@ -200,14 +196,12 @@ extension AtomicCommand {
                 if option == "KEEPTTL" {
                     new.expiry = value?.expiry
                 } else {
-                    index += 1
-                    guard index < arguments.count else { throw .syntax }
+                    guard !reader.isAtEnd else { throw .syntax }
                     new.expiry = try ExpiryArgument.time(
-                        option, try arguments.integer(index), context.now, command: "set")
+                        option, try reader.integer(), context.now, command: "set")
                 }
             default: throw .syntax
             }
-            index += 1
         }
         let old = returnsOld ? reply(try stringValue(value)) : .null
         // Later commands of the same round or transaction must not find an expired value.

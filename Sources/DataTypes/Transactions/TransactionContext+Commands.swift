@@ -203,8 +203,7 @@ extension CommandDefinition {
         var pageSize = 1000
         var pattern = [UInt8(ascii: "*")]
         var type: String?
-        var position = 2
-        while position < arguments.count {
+        for position in stride(from: 2, to: arguments.count, by: 2) {
             let value = try arguments.copy(position + 1)
             switch try arguments.option(position) {
             case "MATCH": pattern = value
@@ -212,7 +211,6 @@ extension CommandDefinition {
             case "COUNT": pageSize = max(pageSize, try arguments.count(position + 1))
             default: throw .syntax
             }
-            position += 2
         }
         var found: [CommandReply] = []
         let (names, next) = try transaction.withListing(matching: pattern, for: arguments.name) {

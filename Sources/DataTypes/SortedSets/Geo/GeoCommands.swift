@@ -180,17 +180,15 @@ extension GeoSearch {
     ) throws(CommandFailure) {
         // GEOSEARCHSTORE has its destination before the options.
         let mayStore = stores && !isGeoSearch
-        var index = start
-        while index < arguments.count {
-            let option = String(decoding: try arguments[index], as: UTF8.self).uppercasedKeyword
+        var reader = OptionReader(arguments, from: start)
+        while let option = try reader.next() {
             switch option {
             case "WITHCOORD", "WITHDIST", "WITHHASH":
                 replyOptions.insert(String(option.dropFirst(4)))
             case "ASC", "DESC": isAscending = option == "ASC"
             case "COUNT":
-                index += 1
-                guard index < arguments.count else { throw .syntax }
-                let number = try arguments.count(index)
+                guard !reader.isAtEnd else { throw .syntax }
+                let number = try reader.count()
                 guard number > 0 else { throw .error("ERR COUNT must be > 0") }
                 count = number
             case "ANY":
@@ -199,29 +197,23 @@ extension GeoSearch {
                 }
                 isAny = true
             case "STORE" where mayStore, "STOREDIST" where mayStore:
-                index += 1
-                guard index < arguments.count else { throw .syntax }
-                (target, storesDistances) = (try arguments.copy(index), option == "STOREDIST")
+                guard !reader.isAtEnd else { throw .syntax }
+                (target, storesDistances) = (try reader.bytes(), option == "STOREDIST")
             case "STOREDIST" where stores: storesDistances = true
-            case "FROMMEMBER" where isGeoSearch:
-                index += 1
-                member = try arguments.copy(index)
+            case "FROMMEMBER" where isGeoSearch: member = try reader.bytes()
             case "FROMLONLAT" where isGeoSearch:
-                centre = try AtomicCommand.point(try arguments[index + 1], try arguments[index + 2])
-                index += 2
+                centre = try AtomicCommand.point(reader.bytes()[...], reader.bytes()[...])
             case "BYRADIUS" where isGeoSearch && shape == nil:
-                unit = try AtomicCommand.unit(try arguments[index + 2])
-                shape = .circle(radius: try Self.length(try arguments[index + 1]) * unit)
-                index += 2
+                let radius = try reader.bytes()
+                unit = try AtomicCommand.unit(reader.bytes()[...])
+                shape = .circle(radius: try Self.length(radius[...]) * unit)
             case "BYBOX" where isGeoSearch && shape == nil:
-                unit = try AtomicCommand.unit(try arguments[index + 3])
-                shape = .box(
-                    width: try Self.length(try arguments[index + 1]) * unit,
-                    height: try Self.length(try arguments[index + 2]) * unit)
-                index += 3
+                let (width, height) = (try reader.bytes()[...], try reader.bytes()[...])
+                unit = try AtomicCommand.unit(reader.bytes()[...])
+                shape = try .box(
+                    width: Self.length(width) * unit, height: Self.length(height) * unit)
             default: throw .syntax
             }
-            index += 1
         }
         if target != nil, !replyOptions.isEmpty {
             throw .error(

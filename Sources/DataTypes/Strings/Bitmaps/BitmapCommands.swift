@@ -116,32 +116,28 @@ extension AtomicCommand {
         var overflow = Overflow.wrap
         var replies: [CommandReply] = []
         var hasWritten = false
-        var index = 1
-        while index < arguments.count {
-            let option = try arguments.option(index)
+        var reader = OptionReader(arguments, from: 1)
+        while let option = try reader.next() {
             if option == "OVERFLOW" {
-                switch try arguments.option(index + 1) {
+                switch try reader.keyword() {
                 case "WRAP": overflow = .wrap
                 case "SAT": overflow = .saturate
                 case "FAIL": overflow = .fail
                 default: throw .error("ERR Invalid OVERFLOW type specified")
                 }
-                index += 2
                 continue
             }
             guard ["GET", "SET", "INCRBY"].contains(option) else { throw .syntax }
-            let type = try BitFieldType(try arguments.copy(index + 1))
-            let offset = try bitFieldOffset(arguments.copy(index + 2), type, context)
+            let type = try BitFieldType(try reader.bytes())
+            let offset = try bitFieldOffset(reader.bytes(), type, context)
             let old = type.number(bitmap.read(offset, width: type.width))
-            index += 3
             guard option != "GET" else {
                 replies.append(.integer(old))
                 continue
             }
             let (new, didOverflow) = type.add(
-                option == "SET" ? 0 : old, plus: try arguments.integer(index),
+                option == "SET" ? 0 : old, plus: try reader.integer(),
                 saturating: overflow == .saturate)
-            index += 1
             guard !didOverflow || overflow != .fail else {
                 replies.append(.null)
                 continue
