@@ -45,23 +45,9 @@ extension AtomicCommand {
             let hash = try TableValue(value, .hash, context)
             return .array(try hash.elements(named: arguments.copies(from: 1)).map(reply))
         },
-        .reads(
-            "hgetall", 2, "hash", "Returns all fields and values of a hash.",
-            elements: .listing(.fieldsAndValues)
-        ) {
-            (value, _, context) throws(CommandFailure) in
-            .map(try fields(value, context).flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
-        },
-        .reads(
-            "hkeys", 2, "hash", "Returns all field names of a hash.", elements: .listing(.fields)
-        ) {
-            (value, _, context) throws(CommandFailure) in
-            .array(try fields(value, context).map { .bytes($0.name) })
-        },
-        .reads("hvals", 2, "hash", "Returns all values of a hash.", elements: .listing(.values)) {
-            (value, _, context) throws(CommandFailure) in
-            .array(try fields(value, context).map { .bytes($0.value ?? []) })
-        },
+        listing("hgetall", "Returns all fields and values of a hash.", .fieldsAndValues),
+        listing("hkeys", "Returns all field names of a hash.", .fields),
+        listing("hvals", "Returns all values of a hash.", .values),
         .reads(
             "hlen", 2, "hash", "Returns the number of fields in a hash.", traits: .fast, access: [],
             elements: .count, countElements(.hash)),
@@ -189,14 +175,6 @@ extension AtomicCommand {
                 return time <= context.now ? 2 : 1
             }
         }
-    }
-
-    /// Returns the fields of a hash that have not expired.
-    static func fields(
-        _ value: StoredValue?, _ context: Context
-    ) throws(CommandFailure) -> [CollectionElement] {
-        let hash = try TableValue(value, .hash, context)
-        return try hash.elements(0..<hash.count)
     }
 
     static func reply(_ field: CollectionElement?) -> CommandReply {

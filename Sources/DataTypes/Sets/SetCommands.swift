@@ -15,12 +15,7 @@ extension AtomicCommand {
         .writes(
             "srem", -3, "set", "Removes members from a set.", traits: [.fast, .removes],
             access: .write, removeElements(.set)),
-        .reads("smembers", 2, "set", "Returns all members of a set.", elements: .listing(.members))
-        {
-            (value, _, context) throws(CommandFailure) in
-            let set = try TableValue(value, .set, context)
-            return .set(try set.elements(0..<set.count).map { .bytes($0.name) })
-        },
+        listing("smembers", "Returns all members of a set.", .members),
         .reads(
             "scard", 2, "set", "Returns the number of members in a set.", traits: .fast, access: [],
             elements: .count, countElements(.set)),
@@ -61,6 +56,24 @@ extension AtomicCommand {
         .reads(
             "sscan", -3, "set", "Iterates over the members of a set.", elements: .scan, scan(.set)),
     ]
+
+    /// Defines a command that returns all live elements of a hash or set.
+    static func listing(_ name: String, _ summary: String, _ kind: CollectionListing)
+        -> CommandDefinition
+    {
+        .reads(name, 2, kind.contentType.redisName, summary, elements: .listing(kind)) {
+            (value, _, context) throws(CommandFailure) in
+            let table = try TableValue(value, kind.contentType, context)
+            let all = try table.elements(0..<table.count)
+            switch kind {
+            case .fieldsAndValues:
+                return .map(all.flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
+            case .fields: return .array(all.map { .bytes($0.name) })
+            case .values: return .array(all.map { .bytes($0.value ?? []) })
+            case .members: return .set(all.map { .bytes($0.name) })
+            }
+        }
+    }
 
     /// Implements HLEN, SCARD and ZCARD.
     static func countElements(_ type: GrepvineContentType) -> Handler {

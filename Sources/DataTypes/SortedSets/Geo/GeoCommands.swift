@@ -36,29 +36,23 @@ extension AtomicCommand {
             return .distance(distance / unit)
         },
         .reads(
-            "geohash", -2, "geo", "Returns the positions of members as geohash strings."
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try replyPerMember(value, arguments, context) { .bytes($0.geohash) }
-        },
+            "geohash", -2, "geo", "Returns the positions of members as geohash strings.",
+            replyPerMember { .bytes($0.geohash) }),
         .reads(
             "geopos", -2, "geo",
             "Returns the longitude and latitude of members of a geospatial index.",
-            traits: .nullArrayElements
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try replyPerMember(value, arguments, context) { .point($0) }
-        },
+            traits: .nullArrayElements, replyPerMember { .point($0) }),
     ]
 
-    private static func replyPerMember(
-        _ value: StoredValue?, _ arguments: CommandArguments, _ context: Context,
-        _ reply: (GeoPoint) -> CommandReply
-    ) throws(CommandFailure) -> CommandReply {
-        let found = try TableValue(value, .sortedSet, context).elements(
-            named: arguments.copies(from: 1))
-        return .array(
-            found.map { $0.map { reply(GeoPoint(score: ScoredMember($0).score)) } ?? .null })
+    private static func replyPerMember(_ reply: @escaping @Sendable (GeoPoint) -> CommandReply)
+        -> Handler
+    {
+        { (value, arguments, context) throws(CommandFailure) in
+            let set = try TableValue(value, .sortedSet, context)
+            let found = try set.elements(named: arguments.copies(from: 1))
+            return .array(
+                found.map { $0.map { reply(GeoPoint(score: ScoredMember($0).score)) } ?? .null })
+        }
     }
 
     fileprivate static func point(
