@@ -8,21 +8,14 @@ package enum ExpiryArgument {
         _ unit: String, _ number: Int64, _ now: GrepvineTime, command: @autoclosure () -> String,
         minimum: Int64 = 1
     ) throws(CommandFailure) -> GrepvineTime {
-        guard number >= minimum, let time = time(unit, number, now) else {
+        let isSeconds = unit == "EX" || unit == "EXAT"
+        let start = unit == "EXAT" || unit == "PXAT" ? 0 : now.milliseconds
+        let (span, overflow) = number.multipliedReportingOverflow(by: isSeconds ? 1000 : 1)
+        let (time, carried) = start.addingReportingOverflow(span)
+        guard number >= minimum, !overflow, !carried else {
             throw .error("ERR invalid expire time in '\(command())' command")
         }
-        return time
-    }
-
-    /// Returns the expiry time, or nil if it overflows.
-    private static func time(_ unit: String, _ number: Int64, _ now: GrepvineTime) -> GrepvineTime?
-    {
-        let isSeconds = unit == "EX" || unit == "EXAT"
-        let (span, overflow) = number.multipliedReportingOverflow(by: isSeconds ? 1000 : 1)
-        guard !overflow else { return nil }
-        if unit == "EXAT" || unit == "PXAT" { return GrepvineTime(milliseconds: max(1, span)) }
-        let (time, carried) = now.milliseconds.addingReportingOverflow(span)
-        return carried ? nil : GrepvineTime(milliseconds: max(1, time))
+        return GrepvineTime(milliseconds: max(1, time))
     }
 
     /// Whether the option NX, XX, GT or LT lets `time` replace the expiry `old`. For GT and LT, no

@@ -105,9 +105,8 @@ struct ListValue: Sendable {
     mutating func push(_ elements: [[UInt8]], atHead: Bool) throws(CommandFailure) {
         var lines: [UInt8] = []
         lines.reserveCapacity(elements.reduce(0) { $0 + $1.count + 1 })
-        for step in 0..<elements.count {
-            let element = elements[
-                atHead ? elements.endIndex - 1 - step : elements.startIndex + step]
+        for step in elements.indices {
+            let element = elements[atHead ? elements.count - 1 - step : step]
             let start = lines.count
             Codec.append(CollectionElement(element), to: &lines)
             try context.checkSize(ofLine: lines.count - start)

@@ -149,10 +149,8 @@ extension AtomicCommand {
             "zscore", 3, "sortedset", "Returns the score of a sorted set member.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            try TableValue(value, .sortedSet, context).score(of: arguments.copy(1)).map {
-                .double($0)
-            }
-                ?? .null
+            let set = try TableValue(value, .sortedSet, context)
+            return try set.score(of: arguments.copy(1)).map { .double($0) } ?? .null
         },
         .reads(
             "zmscore", -3, "sortedset", "Returns the scores of several sorted set members.",

@@ -237,8 +237,7 @@ extension AtomicCommand {
     private static let range: Handler = { (value, arguments, _) throws(CommandFailure) in
         let bytes = try stringValue(value)?.bytes ?? []
         let (first, last) = (try arguments.integer(1), try arguments.integer(2))
-        let clampedRange = Self.clampedRange(first, last, of: bytes.count)
-        return .bytes(Array(bytes[clampedRange]))
+        return .bytes(Array(bytes[clampedRange(first, last, of: bytes.count)]))
     }
 
     /// Converts inclusive start and stop indexes, which count from the end if negative, to a range
@@ -256,22 +255,21 @@ extension AtomicCommand {
     private static let setRange: Handler = { (value, arguments, context) throws(CommandFailure) in
         let (offset, replacement) = (try arguments.integer(1), try arguments[2])
         guard offset >= 0 else { throw .error("ERR offset is out of range") }
-        var stored = try stringValue(value)
-        guard !replacement.isEmpty else { return .count(stored?.bytes.count ?? 0) }
+        var stored = try stringValue(value) ?? StoredValue([])
+        guard !replacement.isEmpty else { return .count(stored.bytes.count) }
         // Check the sizes before allocating memory.
         guard offset <= Int64(context.maxValueSize - replacement.count) else {
             throw .error(
                 "ERR string exceeds maximum allowed size (max-value-size), the limit"
                     + " is \(context.maxValueSize) bytes", .tooLarge)
         }
-        stored = stored ?? StoredValue([])
         let end = Int(offset) + replacement.count
-        var bytes = stored?.bytes ?? []
+        var bytes = stored.bytes
         bytes.pad(to: end)
         bytes.replaceSubrange(Int(offset)..<end, with: replacement)
-        stored?.bytes = bytes
-        stored?.dropJSONType()
+        stored.bytes = bytes
+        stored.dropJSONType()
         value = stored
-        return .count(stored?.bytes.count ?? 0)
+        return .count(bytes.count)
     }
 }
