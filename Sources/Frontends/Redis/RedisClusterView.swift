@@ -11,7 +11,7 @@ struct RedisClusterView {
     /// A contiguous range of slots with the same master.
     struct MasterRange {
         let first: Slot
-        let last: Slot
+        var last: Slot
         /// Index into the topology's members; nil if no owner is reachable.
         let master: Int?
     }
@@ -36,25 +36,19 @@ struct RedisClusterView {
             return (address: address, respPort: respPort, availability: availability)
         }
         var ranges: [MasterRange] = []
-        var first = Slot(number: 0)
-        var master: Int?
         for partition in Partition.all where !members.isEmpty {
             let destination = node.context.topology?.move(of: partition)?.destination
-            let next = node.context.topology?.ownerIndexes(of: partition).map { Int($0) }
+            let master = node.context.topology?.ownerIndexes(of: partition).map { Int($0) }
                 .filter { members[$0].id != destination }
                 .filter { endpoints[$0].availability != .unavailable }
                 .min { endpoints[$0].availability < endpoints[$1].availability }
             let start = partition.number * Partition.slots
-            if start > 0, next != master {
-                ranges.append(
-                    MasterRange(first: first, last: Slot(number: start - 1), master: master))
-                first = Slot(number: start)
+            let last = Slot(number: start + Partition.slots - 1)
+            if let previous = ranges.last, previous.master == master {
+                ranges[ranges.count - 1].last = last
+            } else {
+                ranges.append(MasterRange(first: Slot(number: start), last: last, master: master))
             }
-            master = next
-        }
-        if !members.isEmpty {
-            let last = Slot(number: UInt16(Slot.count - 1))
-            ranges.append(MasterRange(first: first, last: last, master: master))
         }
         self.endpoints = endpoints
         self.ranges = ranges
