@@ -40,7 +40,7 @@ struct PendingCommand {
     /// wait for its reply.
     var isBarrier: Bool
     /// If true, the command starts after all earlier commands have completed.
-    var waitsForEarlierCommands: Bool
+    var waitsForEarlierCommands = false
     var sentCount = 0
     /// The request number of the command's first request.
     var firstRequestNumber: UInt64 = 0
@@ -51,14 +51,13 @@ struct PendingCommand {
 
     init(
         _ requestKind: RequestKind, _ format: ReplyFormat, requestCount: Int = 1,
-        isBarrier: Bool = false, waitsForEarlierCommands: Bool = false
+        isBarrier: Bool = false
     ) {
         self.requestKind = requestKind
         if case .get = requestKind { isRead = true } else { isRead = false }
         self.format = format
         self.requestCount = requestCount
         self.isBarrier = isBarrier
-        self.waitsForEarlierCommands = isBarrier || waitsForEarlierCommands
     }
 
     /// A transaction does not overlap with other commands of its client, except with the

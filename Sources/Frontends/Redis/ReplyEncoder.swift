@@ -17,17 +17,14 @@ struct ReplyEncoder {
         switch part.result {
         case .bytes(let reply): output.append(reply)
         case .text(let text): output.appendVerbatim(text, part.version)
-        case .page(let page):
-            if case .randomKey = part.format, page.keys.isEmpty {
-                output.appendNull(part.version)
-            } else {
-                append(page, part.format, to: &output)
-            }
+        case .page(let page): append(page, part, to: &output)
         case .response(.failure(let failure)):
             output.appendError(ErrorReply.text(for: failure))
         case .response(.entry(let entry)):
             FetchedValue.with(entry) { append($0, part.format, part.version, to: &output) }
-        case .response(.written(let receipt)): append(receipt, part.format, to: &output)
+        case .response(.written(let receipt)):
+            if case .ok = part.format { return output.appendOK() }
+            output.appendInteger(receipt.existed ? 1 : 0)
         case .response(.topology): output.appendOK()
         case .response(.atomic(let reply, _)):
             var nullEncoding = AtomicCommand.NullEncoding.bulkString
@@ -144,31 +141,22 @@ struct ReplyEncoder {
     }
 
     private func append(
-        _ receipt: GrepvineWriteReceipt, _ format: ReplyFormat, to output: inout IOBuffer
+        _ page: KeyspaceQueryResult, _ part: ReplyQueue.Part, to output: inout IOBuffer
     ) {
-        switch format {
-        case .ok: output.appendOK()
-        default: output.appendInteger(receipt.existed ? 1 : 0)
-        }
-    }
-
-    private func append(
-        _ page: KeyspaceQueryResult, _ format: ReplyFormat, to output: inout IOBuffer
-    ) {
-        if case .allKeys = format {
+        switch part.format {
+        case .allKeys:
             output.appendArrayHeader(page.keys.count)
             for key in page.keys { output.appendBulk(key.bytes) }
-            return
+        case .randomKey where page.keys.isEmpty: output.appendNull(part.version)
+        case .randomKey: output.appendBulk(page.keys[0].bytes)
+        case .scanPage(let filter):
+            let names = page.keys.compactMap { filter.name(of: $0.bytes) }
+            output.appendArrayHeader(2)
+            output.appendBulk(String(page.cursor))
+            output.appendArrayHeader(names.count)
+            for name in names { output.appendBulk(name) }
+        default: output.appendInteger(Int64(clamping: page.count))
         }
-        if case .randomKey = format { return output.appendBulk(page.keys[0].bytes) }
-        guard case .scanPage(let filter) = format else {
-            return output.appendInteger(Int64(clamping: page.count))
-        }
-        let names = page.keys.compactMap { filter.name(of: $0.bytes) }
-        output.appendArrayHeader(2)
-        output.appendBulk(String(page.cursor))
-        output.appendArrayHeader(names.count)
-        for name in names { output.appendBulk(name) }
     }
 
     private static func reply(from explanation: KeyPlacement) -> CommandReply {

@@ -136,18 +136,13 @@ struct ReplyQueue {
         return heldPushes
     }
 
-    mutating func append(
-        _ format: ReplyFormat, _ version: RESPVersion, isLast: Bool = true, size: Int = 0
-    ) {
-        append(Part(format: format, version: version, isLast: isLast, size: size))
-    }
-
-    /// Appends a command that makes a single request and is waiting for its result.
+    /// Appends a request that is waiting for its result.
     @inline(__always)
     mutating func append(
-        _ format: ReplyFormat, _ version: RESPVersion, size: Int, of command: CommandLatencyTimer
+        _ format: ReplyFormat, _ version: RESPVersion, isLast: Bool = true, size: Int = 0,
+        of command: CommandLatencyTimer? = nil
     ) {
-        append(Part(format: format, version: version, isLast: true, size: size, command: command))
+        append(Part(format: format, version: version, isLast: isLast, size: size, command: command))
     }
 
     mutating func append(ready reply: [UInt8]) { append(.bytes(reply), size: reply.count) }
