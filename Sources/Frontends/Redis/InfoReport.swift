@@ -39,7 +39,7 @@ enum InfoReport {
         section == "cpu" ? "CPU" : section.prefix(1).uppercased() + section.dropFirst()
     }
 
-    private static func lines(_ fields: KeyValuePairs<String, String>) -> String {
+    private static func lines(_ fields: KeyValuePairs<String, Any>) -> String {
         fields.map { "\($0.key):\($0.value)\r\n" }.joined()
     }
 
@@ -48,54 +48,45 @@ enum InfoReport {
         return lines([
             "redis_version": ServerVersion.redisVersion, "server_name": "grepvine",
             "grepvine_version": ServerVersion.version,
-            "redis_mode": node.context.configuration.respMode == .cluster
-                ? "cluster" : "standalone",
-            "arch_bits": String(Int.bitWidth),
-            "process_id": String(node.context.metrics.process.id), "run_id": node.id.redisID,
-            "tcp_port": String(node.context.configuration.respPort),
-            "server_time_usec": String(node.now.wall.milliseconds * 1000),
-            "uptime_in_seconds": String(uptime), "uptime_in_days": String(uptime / 86_400),
-            "config_file": "",
+            "redis_mode": node.configuration.respMode == .cluster ? "cluster" : "standalone",
+            "arch_bits": Int.bitWidth, "process_id": node.metrics.process.id,
+            "run_id": node.id.redisID, "tcp_port": node.configuration.respPort,
+            "server_time_usec": node.now.wall.milliseconds * 1000, "uptime_in_seconds": uptime,
+            "uptime_in_days": uptime / 86_400, "config_file": "",
         ])
     }
 
     private static func clients(_ node: Node) -> String {
         lines([
-            "connected_clients": String(
-                node.context.metrics.openConnections - node.context.metrics.peerConnections),
-            "maxclients": String(node.context.metrics.process.clientLimit),
-            "blocked_clients": String(node.blockedClients),
-            "tracking_clients": String(node.trackingClientCount),
-            "tracking_total_keys": String(node.trackedKeyCount),
+            "connected_clients": node.metrics.openConnections - node.metrics.peerConnections,
+            "maxclients": node.metrics.process.clientLimit, "blocked_clients": node.blockedClients,
+            "tracking_clients": node.trackingClientCount,
+            "tracking_total_keys": node.trackedKeyCount,
         ])
     }
 
     private static func memory(_ node: Node) -> String {
-        let store = node.replica.store.statistics
+        let store = node.store.statistics
         return lines([
-            "used_memory": String(store.allocatedBytes),
+            "used_memory": store.allocatedBytes,
             "used_memory_human": humanReadable(store.allocatedBytes),
-            "used_memory_rss": String(node.context.metrics.residentBytes),
-            "used_memory_peak": String(node.context.metrics.process.peakResidentBytes),
-            "used_memory_peak_human": humanReadable(node.context.metrics.process.peakResidentBytes),
-            "used_memory_dataset": String(store.liveBytes),
-            "used_memory_dead": String(store.deadBytes),
-            "used_memory_index": String(store.indexBytes), "used_memory_lua": "0",
-            "mem_fragmentation_ratio": ratio(
-                node.context.metrics.residentBytes, store.allocatedBytes),
-            "mem_segments": String(store.segments),
-            "mem_clients_normal": String(node.context.budget.bytes),
-            "data_stored_bytes": String(store.storedBytes),
-            "data_original_bytes": String(store.originalBytes),
-            "compressed_values": String(store.compression.values),
+            "used_memory_rss": node.metrics.residentBytes,
+            "used_memory_peak": node.metrics.process.peakResidentBytes,
+            "used_memory_peak_human": humanReadable(node.metrics.process.peakResidentBytes),
+            "used_memory_dataset": store.liveBytes, "used_memory_dead": store.deadBytes,
+            "used_memory_index": store.indexBytes, "used_memory_lua": "0",
+            "mem_fragmentation_ratio": ratio(node.metrics.residentBytes, store.allocatedBytes),
+            "mem_segments": store.segments, "mem_clients_normal": node.context.budget.bytes,
+            "data_stored_bytes": store.storedBytes, "data_original_bytes": store.originalBytes,
+            "compressed_values": store.compression.values,
         ])
     }
 
     private static func memoryLimit(_ node: Node) -> String {
         lines([
-            "maxmemory": String(node.context.configuration.limits.maxMemory ?? 0),
-            "maxmemory_human": humanReadable(node.context.configuration.limits.maxMemory ?? 0),
-            "maxmemory_policy": node.context.configuration.limits.eviction.rawValue,
+            "maxmemory": node.configuration.limits.maxMemory ?? 0,
+            "maxmemory_human": humanReadable(node.configuration.limits.maxMemory ?? 0),
+            "maxmemory_policy": node.configuration.limits.eviction.rawValue,
         ])
     }
 
@@ -138,8 +129,8 @@ enum InfoReport {
     /// Returns the counters of INFO's stats section since the node started. CONFIG RESETSTAT saves
     /// them as a baseline.
     static func counters(_ node: Node) -> [String: UInt64] {
-        let metrics = node.context.metrics
-        let store = node.replica.store.statistics
+        let metrics = node.metrics
+        let store = node.store.statistics
         return [
             "connections": metrics.connections, "commands": metrics.requests,
             "input": metrics.process.bytesReceived, "output": metrics.process.bytesSent,
@@ -150,7 +141,7 @@ enum InfoReport {
     }
 
     private static func stats(_ node: Node, _ commandStats: CommandMonitoring) -> String {
-        let metrics = node.context.metrics
+        let metrics = node.metrics
         let counters = counters(node)
         func count(_ name: String) -> String {
             String((counters[name] ?? 0) - (commandStats.countersAtReset[name] ?? 0))
@@ -158,9 +149,8 @@ enum InfoReport {
         return lines([
             "total_connections_received": count("connections"),
             "total_commands_processed": count("commands"),
-            "instantaneous_ops_per_sec": String(metrics.process.requestsPerSecond),
-            "total_net_input_bytes": count("input"),
-            "total_net_output_bytes": count("output"),
+            "instantaneous_ops_per_sec": metrics.process.requestsPerSecond,
+            "total_net_input_bytes": count("input"), "total_net_output_bytes": count("output"),
             "instantaneous_input_kbps": kilobytes(metrics.process.receivedPerSecond),
             "instantaneous_output_kbps": kilobytes(metrics.process.sentPerSecond),
             "rejected_connections": count("rejected"), "expired_keys": count("expired"),
@@ -168,10 +158,10 @@ enum InfoReport {
             "keyspace_misses": count("misses"), "evicted_clients": count("evictedClients"),
             "recent_hit_ratio": fraction(node.recentReads.hitRatio),
             "recent_evicted_miss_ratio": fraction(node.recentReads.evictedMissRatio),
-            "pubsub_channels": String(node.pubSub.subscriptions.channelCount),
-            "pubsub_patterns": String(node.pubSub.subscriptions.patternCount),
-            "sync_full": "0", "sync_partial_ok": "0", "sync_partial_err": "0",
-            "latest_fork_usec": "0", "migrate_cached_sockets": "0",
+            "pubsub_channels": node.pubSub.subscriptions.channelCount,
+            "pubsub_patterns": node.pubSub.subscriptions.patternCount, "sync_full": "0",
+            "sync_partial_ok": "0", "sync_partial_err": "0", "latest_fork_usec": "0",
+            "migrate_cached_sockets": "0",
         ])
     }
 
@@ -185,7 +175,7 @@ enum InfoReport {
     }
 
     private static func cpu(_ node: Node) -> String {
-        let process = node.context.metrics.process
+        let process = node.metrics.process
         return lines([
             "used_cpu_sys": "\(process.systemSeconds)", "used_cpu_user": "\(process.userSeconds)",
             "used_cpu_sys_children": "0.0", "used_cpu_user_children": "0.0",
@@ -210,13 +200,13 @@ enum InfoReport {
     }
 
     private static func cluster(_ node: Node) -> String {
-        "cluster_enabled:\(node.context.configuration.respMode == .cluster ? 1 : 0)\r\n"
+        "cluster_enabled:\(node.configuration.respMode == .cluster ? 1 : 0)\r\n"
     }
 
     /// Lists the databases that have keys. Those that `scope` covers only in part are left out.
     private static func keyspace(_ node: Node, _ scope: KeyScope?) -> String {
         let partitions = Partition.all.filter { node.context.reportsKeys(in: $0, node.replica) }
-        var databases = node.replica.store.databaseSizes(in: partitions)
+        var databases = node.store.databaseSizes(in: partitions)
         if let scope {
             databases = databases.filter { scope.covers(DatabaseSet(database: $0.key)) }
         }
@@ -226,21 +216,19 @@ enum InfoReport {
 
     private static func grepvine(_ node: Node) -> String {
         lines([
-            "node_id": "\(node.id)", "node_name": node.context.configuration.name,
-            "cluster_name": node.context.configuration.cluster,
-            "epoch": String(node.context.topology?.epoch ?? 0),
-            "members": String(node.context.topology?.members.count ?? 0),
-            "protocol": String(node.context.gossip.commonProtocol ?? 0),
-            "read_consistency": node.context.configuration.readConsistency.rawValue,
-            "write_consistency": node.context.configuration.writeConsistency.rawValue,
-            "recovering_partitions": String(node.replica.recoveringCount),
+            "node_id": "\(node.id)", "node_name": node.configuration.name,
+            "cluster_name": node.configuration.cluster, "epoch": node.topology?.epoch ?? 0,
+            "members": node.topology?.members.count ?? 0,
+            "protocol": node.context.gossip.commonProtocol ?? 0,
+            "read_consistency": node.configuration.readConsistency.rawValue,
+            "write_consistency": node.configuration.writeConsistency.rawValue,
+            "recovering_partitions": node.replica.recoveringCount,
         ])
     }
 
     private static func load(_ node: Node) -> String {
         lines([
-            "tombstones": String(node.replica.store.statistics.tombstones),
-            "overloaded": String(node.context.metrics.overloaded),
+            "tombstones": node.store.statistics.tombstones, "overloaded": node.metrics.overloaded,
         ])
     }
 
@@ -250,21 +238,21 @@ enum InfoReport {
         let view = RedisClusterView(node)
         let masters = Set(view.ranges.compactMap(\.master)).count
         let served = Partition.all.count { node.context.isServed($0) } * Int(Partition.slots)
-        let epoch = node.context.topology?.epoch ?? 0
+        let epoch = node.topology?.epoch ?? 0
         return lines([
             "cluster_enabled": "1", "cluster_state": served == Slot.count ? "ok" : "fail",
-            "cluster_slots_assigned": String(view.ranges.isEmpty ? 0 : Slot.count),
-            "cluster_slots_ok": String(served), "cluster_slots_pfail": "0",
-            "cluster_slots_fail": String(view.ranges.isEmpty ? 0 : Slot.count - served),
-            "cluster_known_nodes": String(view.endpoints.count), "cluster_size": String(masters),
-            "cluster_current_epoch": String(epoch), "cluster_my_epoch": String(epoch),
+            "cluster_slots_assigned": view.ranges.isEmpty ? 0 : Slot.count,
+            "cluster_slots_ok": served, "cluster_slots_pfail": "0",
+            "cluster_slots_fail": view.ranges.isEmpty ? 0 : Slot.count - served,
+            "cluster_known_nodes": view.endpoints.count, "cluster_size": masters,
+            "cluster_current_epoch": epoch, "cluster_my_epoch": epoch,
         ])
     }
 
     /// Builds the reply to CLUSTER NODES: one line per member, with the slots that it is the master
     /// of.
     static func clusterNodes(_ node: Node, reachedAt host: String?) -> String {
-        guard let topology = node.context.topology else { return "" }
+        guard let topology = node.topology else { return "" }
         let view = RedisClusterView(node, reachedAt: host)
         // Clients expect a line with the flag `myself`, also from a node that has left.
         var own = ""
