@@ -5,7 +5,7 @@ import GrepvineStorage
 /// The Pub/Sub subscriptions of this node's clients. Messages are delivered to current subscribers
 /// and never stored.
 package struct Subscriptions {
-    package enum Kind {
+    package enum Kind: Sendable {
         case channel, pattern
         /// A shard channel (SSUBSCRIBE), which receives only SPUBLISH messages and matches no
         /// pattern.

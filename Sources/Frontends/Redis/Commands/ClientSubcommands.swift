@@ -48,10 +48,8 @@ enum ClientSubcommands {
         "GETREDIR":
             "Return the ID of the client that receives this connection's invalidation"
             + " messages: 0 if not redirected, -1 if tracking is off.",
-        "INFO":
-            "Return information about the current connection, in the format of CLIENT LIST.",
-        "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | USER <name> | SKIPME"
-            + " <yes|no>":
+        "INFO": "Return information about the current connection, in the format of CLIENT LIST.",
+        "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | USER <name> | SKIPME <yes|no>":
             "Close the connections that match the address or filters.",
         "LIST [TYPE <type>] [ID <id> [<id> ...]]":
             "Return information about the Redis clients connected to this node.",
@@ -59,8 +57,7 @@ enum ClientSubcommands {
             "Turn replies on or off. SKIP suppresses the reply to the next command.",
         "SETINFO <LIB-NAME|LIB-VER> <value>": "Set the name or version of the client library.",
         "SETNAME <name>": "Set the name of the current connection.",
-        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT]"
-            + " [NOLOOP]":
+        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]":
             "Control the invalidation messages for client-side caching.",
         "TRACKINGINFO": "Return the client-side caching settings of the current connection.",
         "UNBLOCK <id> [TIMEOUT|ERROR]":

@@ -117,8 +117,7 @@ enum ClusterCommands {
         "KEYSLOT <key>": "Return the hash slot of <key>.",
         "MYID": "Return the ID of this node.",
         "NODES": "Return the cluster's nodes and the slots that each is the master of.",
-        "REPLICAS <node-id>":
-            "Return an empty list, because every node is reported as a master.",
+        "REPLICAS <node-id>": "Return an empty list, because every node is reported as a master.",
         "SHARDS": "Return each master and its slot ranges.",
         "SLOTS": "Return each slot range and its master.",
     ]

@@ -1,6 +1,5 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
 
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
@@ -28,8 +27,7 @@ enum CommandSubcommands {
         "DOCS [<command> ...]":
             "Return the summary and group of the given commands, or of all commands.",
         "GETKEYS <full-command>": "Return the keys that a full command accesses.",
-        "INFO [<command> ...]":
-            "Return the arity, flags and key positions of the given commands.",
+        "INFO [<command> ...]": "Return the arity, flags and key positions of the given commands.",
         "LIST [FILTERBY <MODULE <name>|ACLCAT <category>|PATTERN <glob>>]":
             "Return the names of all commands, optionally filtered.",
     ]

@@ -10,31 +10,25 @@ enum PubSubCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "subscribe", -2, "pubsub", "Subscribes to channels.", traits: .allowedWhileSubscribed,
-            reach: .channels(from: 1)
-        ) { subscribe($0, to: .channel, $1, node: $2, output: &$3) },
+            reach: .channels(from: 1), subscribing(to: .channel)),
         RESPCommandSpec(
             "psubscribe", -2, "pubsub", "Subscribes to all channels that match the given patterns.",
-            traits: .allowedWhileSubscribed, reach: .channelPatterns
-        ) { subscribe($0, to: .pattern, $1, node: $2, output: &$3) },
+            traits: .allowedWhileSubscribed, reach: .channelPatterns, subscribing(to: .pattern)),
         RESPCommandSpec(
             "unsubscribe", -1, "pubsub",
             "Unsubscribes from the given channels, or from all channels.",
-            traits: .allowedWhileSubscribed
-        ) { unsubscribe($0, from: .channel, $1, node: $2, output: &$3) },
+            traits: .allowedWhileSubscribed, unsubscribing(from: .channel)),
         RESPCommandSpec(
             "punsubscribe", -1, "pubsub",
             "Unsubscribes from the given patterns, or from all patterns.",
-            traits: .allowedWhileSubscribed
-        ) { unsubscribe($0, from: .pattern, $1, node: $2, output: &$3) },
+            traits: .allowedWhileSubscribed, unsubscribing(from: .pattern)),
         RESPCommandSpec(
             "ssubscribe", -2, "pubsub", "Subscribes to shard channels.",
-            traits: .allowedWhileSubscribed, reach: .channels(from: 1)
-        ) { subscribe($0, to: .shard, $1, node: $2, output: &$3) },
+            traits: .allowedWhileSubscribed, reach: .channels(from: 1), subscribing(to: .shard)),
         RESPCommandSpec(
             "sunsubscribe", -1, "pubsub",
             "Unsubscribes from the given shard channels, or from all of them.",
-            traits: .allowedWhileSubscribed
-        ) { unsubscribe($0, from: .shard, $1, node: $2, output: &$3) },
+            traits: .allowedWhileSubscribed, unsubscribing(from: .shard)),
         RESPCommandSpec(
             "spublish", 3, "pubsub",
             "Publishes a message to the subscribers of a shard channel on every node.",
@@ -50,40 +44,38 @@ enum PubSubCommands {
     ]
 
     /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
-    private static func subscribe(
-        _ client: RedisConnection, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
-        node: Node, output: inout IOBuffer
-    ) {
-        if let error = lengthError(in: arguments.dropFirst(), isShard: kind == .shard) {
-            return client.reply(error: error, &output)
-        }
-        for name in arguments.dropFirst() {
-            guard arguments.count <= 2 * Subscriptions.maxPerClient,
-                node.pubSub.subscriptions.hasRoom(for: Array(name), of: client.id)
-            else {
-                return client.reply(error: "ERR too many subscriptions", &output)
+    private static func subscribing(to kind: Subscriptions.Kind) -> RESPCommandSpec.Handler {
+        { client, arguments, node, output in
+            if let error = lengthError(in: arguments.dropFirst(), isShard: kind == .shard) {
+                return client.reply(error: error, &output)
             }
-            node.pubSub.subscribe(client.id, to: kind, Array(name), node.context, node.replica)
-            client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
-            confirm(client, kind, "subscribe", Array(name), node, &output)
+            for name in arguments.dropFirst() {
+                guard arguments.count <= 2 * Subscriptions.maxPerClient,
+                    node.pubSub.subscriptions.hasRoom(for: Array(name), of: client.id)
+                else {
+                    return client.reply(error: "ERR too many subscriptions", &output)
+                }
+                node.pubSub.subscribe(client.id, to: kind, Array(name), node.context, node.replica)
+                client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
+                confirm(client, kind, "subscribe", Array(name), node, &output)
+            }
         }
     }
 
     /// Implements UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
-    private static func unsubscribe(
-        _ client: RedisConnection, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
-        node: Node, output: inout IOBuffer
-    ) {
-        let names =
-            arguments.count > 1
-            ? arguments.dropFirst().map { Array($0) }
-            : node.pubSub.subscriptions.names(kind, of: client.id)
-        for name in names {
-            node.pubSub.subscriptions.remove(kind, name, of: client.id)
-            confirm(client, kind, "unsubscribe", name, node, &output)
+    private static func unsubscribing(from kind: Subscriptions.Kind) -> RESPCommandSpec.Handler {
+        { client, arguments, node, output in
+            let names =
+                arguments.count > 1
+                ? arguments.dropFirst().map { Array($0) }
+                : node.pubSub.subscriptions.names(kind, of: client.id)
+            for name in names {
+                node.pubSub.subscriptions.remove(kind, name, of: client.id)
+                confirm(client, kind, "unsubscribe", name, node, &output)
+            }
+            if names.isEmpty { confirm(client, kind, "unsubscribe", nil, node, &output) }
+            client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
         }
-        if names.isEmpty { confirm(client, kind, "unsubscribe", nil, node, &output) }
-        client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
     }
 
     /// Implements PUBLISH and SPUBLISH. The message is sent once the client's earlier commands have
