@@ -1,6 +1,5 @@
 import GrepvineDistCore
 
-/// The SORT and SORT_RO commands.
 extension TransactionContext {
     static let sortingCommands: [CommandDefinition] = [
         .multiKey(

@@ -1,7 +1,6 @@
 import GrepvineDistCore
 
 extension AtomicCommand {
-    /// The single-key list commands.
     static let listCommands: [CommandDefinition] = [
         push("lpush", "Prepends elements to a list.", atHead: true),
         push("rpush", "Appends elements to a list.", atHead: false, traits: .keyspaceEvent),

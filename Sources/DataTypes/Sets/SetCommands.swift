@@ -1,7 +1,6 @@
 import GrepvineDistCore
 
 extension AtomicCommand {
-    /// The single-key set commands.
     static let setCommands: [CommandDefinition] = [
         .writes(
             "sadd", -3, "set", "Adds members to a set.", traits: [.fast, .keyspaceEvent],

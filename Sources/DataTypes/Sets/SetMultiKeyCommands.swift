@@ -50,7 +50,6 @@ struct SetOperationOptions {
     }
 }
 
-/// The multi-key set commands.
 extension TransactionContext {
     static let setCommands: [CommandDefinition] = setMoves + setOperations
 

@@ -1,6 +1,5 @@
 import GrepvineDistCore
 
-/// The BITOP command.
 extension TransactionContext {
     static let bitmapCommands: [CommandDefinition] = [
         .multiKey(

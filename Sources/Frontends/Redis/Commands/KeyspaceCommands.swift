@@ -33,7 +33,6 @@ enum KeyspaceCommands {
         return try start(KeyScan(format: .allKeys, filter: filter, scansAll: true))
     }
 
-    /// Implements RANDOMKEY.
     private static let randomKey = submitting { (client, arguments, node) throws(CommandFailure) in
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
         if node.store.liveKeys > 1000 {

@@ -113,7 +113,6 @@ enum PubSubCommands {
         }
     }
 
-    /// Implements the PUBSUB subcommands.
     private static let pubsub = replying { client, arguments, node in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let isShard = subcommand.hasPrefix("SHARD")
