@@ -69,7 +69,8 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
 
     package var limits: RESPLimits
     private var table: UnsafeMutablePointer<RESPArgumentRange>
-    private var capacity = initialCapacity
+    /// The number of entries allocated for the argument table.
+    package private(set) var tableCapacity = initialCapacity
     /// `first` is the index of the current command's first argument in the table of parsed argument
     /// ranges; `used` is the next free index.
     private var first = 0
@@ -138,14 +139,11 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     /// Frees an argument table that has grown for a command with many arguments. Call when the
     /// connection is idle.
     package mutating func shrink() {
-        guard remainingArguments < 0, capacity > Self.initialCapacity else { return }
-        (first, used, capacity) = (0, 0, Self.initialCapacity)
+        guard remainingArguments < 0, tableCapacity > Self.initialCapacity else { return }
+        (first, used, tableCapacity) = (0, 0, Self.initialCapacity)
         table.deallocate()
-        table = .allocate(capacity: capacity)
+        table = .allocate(capacity: tableCapacity)
     }
-
-    /// The number of entries allocated for the argument table.
-    package var tableCapacity: Int { capacity }
 }
 
 extension RESPCommandDecoder {
@@ -277,7 +275,7 @@ extension RESPCommandDecoder {
     }
 
     private mutating func append(offset: Int, count: Int) {
-        if used == capacity { grow() }
+        if used == tableCapacity { grow() }
         table[used] = RESPArgumentRange(
             offset: UInt32(truncatingIfNeeded: offset), count: UInt32(truncatingIfNeeded: count))
         used &+= 1
@@ -285,11 +283,11 @@ extension RESPCommandDecoder {
 
     @inline(never)
     private mutating func grow() {
-        let larger = UnsafeMutablePointer<RESPArgumentRange>.allocate(capacity: capacity * 2)
+        let larger = UnsafeMutablePointer<RESPArgumentRange>.allocate(capacity: tableCapacity * 2)
         larger.update(from: table, count: used)
         table.deallocate()
         table = larger
-        capacity *= 2
+        tableCapacity *= 2
     }
 
     /// Removes the arguments of finished commands from the table, keeping those of a partially
