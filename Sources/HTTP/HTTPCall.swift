@@ -11,6 +11,8 @@ import GrepvineTransport
 /// to respond.
 struct HTTPCall {
     let request: HTTPRequest
+    /// The session renews it with each event, because a node can restart during a request.
+    var node: Node
     /// The request ID, which the response and the log carry.
     let id: String
     let started: Instant
@@ -44,10 +46,12 @@ struct HTTPCall {
     private var workerTask: WorkerTask?
     private var isCounted = false
 
-    init(_ request: HTTPRequest, id: String, caller: Caller, lastNumber: UInt64, now: Instant) {
+    init(_ request: HTTPRequest, id: String, caller: Caller, lastNumber: UInt64, node: Node) {
         (self.request, self.id, self.caller) = (request, id, caller)
-        (self.lastNumber, started) = (lastNumber, now)
+        (self.lastNumber, self.node, started) = (lastNumber, node, node.now.instant)
     }
+
+    var context: NodeContext { node.context }
 
     /// Returns the value of a query parameter.
     func parameter(_ name: String) -> [UInt8]? {
@@ -94,35 +98,31 @@ struct HTTPCall {
     }
 
     /// Checks an operation (rule U1). The first check counts towards the caller's rate limit.
-    mutating func authorize(_ operation: Operation, _ node: Node) throws(HTTPProblem) {
+    mutating func authorize(_ operation: Operation) throws(HTTPProblem) {
         defer { isCounted = true }
         guard let denial = node.authorize(&caller, operation, isRepeated: isCounted) else { return }
-        throw HTTPProblem(node.access.failure(for: denial, of: caller, node.context))
+        throw HTTPProblem(node.access.failure(for: denial, of: caller, context))
     }
 
     /// Passes a request to the node, without authorising it. The handler gets the response with the
     /// returned number, never before this call returns. Many requests may be in flight.
     @discardableResult
-    mutating func submit(_ request: Request, deadline: Duration? = nil, _ node: Node)
-        -> UInt64
-    {
+    mutating func submit(_ request: Request, deadline: Duration? = nil) -> UInt64 {
         let id = nextRequestID()
-        let outer = node.context.enter(span)
-        defer { node.context.enter(outer) }
+        let outer = context.enter(span)
+        defer { context.enter(outer) }
         node.handle(.request(request, id, deadline: deadline), at: node.now)
         return id.number
     }
 
     /// Has a worker thread decode a value. The handler gets `Entry.decodingResponse` or a failure.
-    mutating func decode(_ entry: StoredEntry, _ node: Node) {
+    mutating func decode(_ entry: StoredEntry) {
         let time = node.now.wall
-        runOnWorker(holding: entry.value.count, node) { entry.decodingResponse(at: time) }
+        runOnWorker(holding: entry.value.count) { entry.decodingResponse(at: time) }
     }
 
     /// Has a worker thread compute the handler's next response from a value of `bytes` bytes.
-    mutating func runOnWorker(
-        holding bytes: Int, _ node: Node, _ work: @escaping @Sendable () -> Response
-    ) {
+    mutating func runOnWorker(holding bytes: Int, _ work: @escaping @Sendable () -> Response) {
         let task = WorkerTask(work)
         let effect = NodeEffect.decode(
             { [weak task] in
@@ -130,20 +130,18 @@ struct HTTPCall {
             },
             nextRequestID())
         (workerTask, isDecoding) = (task, true)
-        node.context.budget.hold(bytes, for: decoding)
+        context.budget.hold(bytes, for: decoding)
         let size = bytes + DecodedValue.maxBytes
-        if node.context.reserve(size, for: decoding, then: .effect(effect)) {
-            node.context.perform(effect)
-        }
+        if context.reserve(size, for: decoding, then: .effect(effect)) { context.perform(effect) }
     }
 
     /// Reserves memory for all pages if the response is the root of a chunked collection. Returns
     /// false if the handler must wait; it then gets the response again.
-    mutating func reservePages(after response: Response, _ node: Node) -> Bool {
+    mutating func reservePages(after response: Response) -> Bool {
         guard case .entry(let root?) = response, root.contentType.isChunked else { return true }
         isDecoding = true
         let effect = NodeEffect.reply(response, nextRequestID())
-        return node.context.reserve(DecodedValue.maxBytes, for: decoding, then: .effect(effect))
+        return context.reserve(DecodedValue.maxBytes, for: decoding, then: .effect(effect))
     }
 
     private var decoding: MemoryHolder { MemoryHolder(.decoding, session: caller.session) }
@@ -158,15 +156,15 @@ struct HTTPCall {
     mutating func yield() { hasYielded = true }
 
     /// Sets the memory that holds the body. The server reads more only while the budget has room.
-    mutating func holdBody(_ bytes: Int, _ node: Node) {
-        node.context.metrics.http.bufferedBytes += bytes - bodyBytes
+    mutating func holdBody(_ bytes: Int) {
+        context.metrics.http.bufferedBytes += bytes - bodyBytes
         bodyBytes = bytes
     }
 
     /// Releases the memory of the request, which has ended.
-    mutating func releaseMemory(_ node: Node) {
-        holdBody(0, node)
-        if isDecoding { node.context.budget.release(decoding) }
+    mutating func releaseMemory() {
+        holdBody(0)
+        if isDecoding { context.budget.release(decoding) }
         workerTask = nil
     }
 }
@@ -264,16 +262,16 @@ extension HTTPHeader {
 extension HTTPCall {
     /// Starts the span if the request is sampled. The caller must have been authenticated, so that
     /// unauthenticated clients cannot use up the rate limit.
-    mutating func beginSpan(for route: HTTPRoute, isEncrypted: Bool, _ node: Node) {
-        guard node.context.spans.isEnabled,
+    mutating func beginSpan(for route: HTTPRoute, isEncrypted: Bool) {
+        guard context.spans.isEnabled,
             !HTTPRoute.monitoring.contains(where: { $0.name == route.name })
         else { return }
         // Several headers are as invalid as the list that a proxy could make of them.
         let headers = request.headers.filter { $0.name == "traceparent" }
         let parent = headers.count == 1 ? TraceParent(headers[0].value) : nil
-        guard parent?.isSampled ?? node.context.isSampleDue() else { return }
+        guard parent?.isSampled ?? context.isSampleDue() else { return }
         let method = request.isHead ? "HEAD" : route.method
-        span = node.context.beginRequestSpan(
+        span = context.beginRequestSpan(
             "\(method) \(route.path)", remote: parent?.context, session: caller.session,
             numbers: lastNumber + 1..<UInt64.max)
         span?.set("http.request.method", method)

@@ -42,6 +42,8 @@ final class HTTPExchange {
         owesContinue = call.request.expectsContinue && !body.isComplete
     }
 
+    private var node: Node { call.node }
+
     var hasStarted: Bool { handler != nil }
     var isCancelledByHalfClose: Bool { handler?.isCancelledByHalfClose == true }
     var isFeed: Bool { handler?.isFeed == true }
@@ -64,12 +66,10 @@ final class HTTPExchange {
     }
 
     /// Authorises the authenticated caller and starts the handler.
-    func start(_ route: HTTPRoute, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func start(_ route: HTTPRoute, _ output: inout IOBuffer) throws(HTTPProblem) {
         switch route.permission {
         case .open: break
-        case .operation(let operation): try call.authorize(operation, node)
+        case .operation(let operation): try call.authorize(operation)
         case .checkedByHandler:
             invariant(call.caller.isAuthenticated, rule: "U1", "a handler starts before a login")
         }
@@ -84,19 +84,17 @@ final class HTTPExchange {
         try body.checkLength(limit: call.bodyLimit)
         handler = try route.handler(call)
         updateKeepAlive()
-        try handler?.start(&call, node, &output)
+        try handler?.start(&call, &output)
         if !isFinished { try body.checkLength(limit: call.bodyLimit) }
     }
 
     private static let maxIgnoredBodySize = 64 << 10
 
     /// Lets the handler continue, and passes it as much of the body as it wants.
-    func proceed(_ input: inout IOBuffer, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func proceed(_ input: inout IOBuffer, _ output: inout IOBuffer) throws(HTTPProblem) {
         (needsInput, call.hasYielded) = (false, false)
         updateKeepAlive()
-        if !isFinished { try handler?.resume(&call, node, &output) }
+        if !isFinished { try handler?.resume(&call, &output) }
         var budget = Self.bytesPerTurn
         while !isFinished, !hasEndedBody, handler?.wantsBody == true, !output.isBacklogged {
             guard budget > 0 else { return call.yield() }
@@ -119,30 +117,30 @@ final class HTTPExchange {
             case .bytes(let bytes):
                 defer { body.advance(&input) }
                 budget -= max(bytes.count, Self.minSliceCost)
-                try pass(bytes, node, &output)
+                try pass(bytes, &output)
             case .end:
                 (hasEndedBody, receivedAt) = (true, receivedAt ?? node.now.instant)
                 updateKeepAlive()
-                try handler?.endBody(&call, node, &output)
+                try handler?.endBody(&call, &output)
                 if let successor = handler?.successor { handler = successor }
             }
         }
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ node: Node, _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         updateKeepAlive()
-        try handler?.deliver(response, number, &call, node, &output)
+        try handler?.deliver(response, number, &call, &output)
     }
 
     /// Ends the request with a problem, which is the response unless another has begun.
-    func fail(_ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer) {
+    func fail(_ problem: HTTPProblem, _ output: inout IOBuffer) {
         guard !isFinished else { return }
         var problem = route?.changesData == true ? problem.forWrite : problem
         if problem.status == 400, let route { problem.status = route.badRequestStatus }
         if route?.name == "ingest" { problem.report(handler?.progress ?? IngestResult()) }
-        abandon(problem, node)
+        abandon(problem)
         guard call.status == nil else {
             handler?.endResponse(with: problem, &call, &output)
             return
@@ -154,21 +152,21 @@ final class HTTPExchange {
     }
 
     /// Ends the request without writing anything.
-    func abandon(_ problem: HTTPProblem, _ node: Node) {
+    func abandon(_ problem: HTTPProblem) {
         self.problem = problem
-        handler?.cancel(&call, node)
+        handler?.cancel(&call)
     }
 
-    private func pass(_ bytes: UnsafeRawBufferPointer, _ node: Node, _ output: inout IOBuffer)
+    private func pass(_ bytes: UnsafeRawBufferPointer, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         switch route?.body {
         case .buffered?:
             call.body += bytes
-            call.holdBody(call.body.count, node)
+            call.holdBody(call.body.count)
         case .streamed? where !bytes.isEmpty:
             updateKeepAlive()
-            try handler?.receive(body: bytes, &call, node, &output)
+            try handler?.receive(body: bytes, &call, &output)
         default: break
         }
     }

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineReplication
 import GrepvineTransport
 
@@ -9,8 +8,7 @@ import GrepvineTransport
 /// connection unless `endResponse` completes the response.
 protocol HTTPHandler {
     /// Begins the request, before any of the body is read.
-    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
+    mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem)
 
     /// False to apply back-pressure: the session passes no body, and does not end it, meanwhile.
     var wantsBody: Bool { get }
@@ -34,13 +32,11 @@ protocol HTTPHandler {
 
     /// Takes up to 64 KiB of a streamed body, decoded. The bytes are valid only during the call.
     mutating func receive(
-        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem)
 
     /// Marks the end of the request, also of one without a body. A buffered body is `call.body`.
-    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
+    mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem)
 
     /// Takes the reason why the rest of the body cannot be read. A handler that does not throw it
     /// at once must want no more of the body, and throw it later.
@@ -51,27 +47,23 @@ protocol HTTPHandler {
 
     /// Takes the response to the request for which `HTTPCall.submit` returned `number`.
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem)
 
     /// Continues after the output has drained or after `HTTPCall.yield`. It may also be called when
     /// the handler has nothing to do.
-    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
+    mutating func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem)
 
     /// Reports a problem in a response that has begun, if its format allows that.
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer)
 
     /// Releases what the handler holds in the node when the request ends for another reason than
     /// the handler's own response: a problem, a timeout or a disconnect.
-    mutating func cancel(_ call: inout HTTPCall, _ node: Node)
+    mutating func cancel(_ call: inout HTTPCall)
 }
 
 extension HTTPHandler {
-    func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {}
+    func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {}
 
     var wantsBody: Bool { true }
 
@@ -88,24 +80,18 @@ extension HTTPHandler {
     var successor: (any HTTPHandler)? { nil }
 
     func receive(
-        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {}
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {}
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {}
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) { throw HTTPProblem(unexpected: response) }
 
-    func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {}
+    func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {}
 
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {}
 
-    func cancel(_ call: inout HTTPCall, _ node: Node) {}
+    func cancel(_ call: inout HTTPCall) {}
 }

@@ -66,17 +66,18 @@ package struct HTTPSession {
         hasPartialHead = false
         exchange?.isThrottled = false
         while wantsInput, !output.isBacklogged {
-            guard let exchange = exchange ?? nextExchange(&input, node, &output) else { return }
+            guard let exchange = currentExchange(on: node) ?? nextExchange(&input, node, &output)
+            else { return }
             do throws(HTTPProblem) {
                 if !exchange.hasStarted {
                     let route = try exchange.resolve(in: routes)
                     guard try authenticate(&exchange.call, for: route, node) else { return }
-                    exchange.call.beginSpan(for: route, isEncrypted: origin.isEncrypted, node)
-                    try exchange.start(route, node, &output)
+                    exchange.call.beginSpan(for: route, isEncrypted: origin.isEncrypted)
+                    try exchange.start(route, &output)
                 }
-                try exchange.proceed(&input, node, &output)
+                try exchange.proceed(&input, &output)
             } catch {
-                exchange.fail(error, node, &output)
+                exchange.fail(error, &output)
             }
             guard exchange.isFinished else {
                 if isDraining { drain(node: node, output: &output) }
@@ -90,10 +91,12 @@ package struct HTTPSession {
     package mutating func deliver(
         _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
-        guard let exchange, number > exchange.previousNumber else { return }
+        guard let exchange = currentExchange(on: node), number > exchange.previousNumber else {
+            return
+        }
         guard exchange.hasStarted else { return login.receive(response) }
-        do { try exchange.deliver(response, number, node, &output) } catch {
-            exchange.fail(error, node, &output)
+        do { try exchange.deliver(response, number, &output) } catch {
+            exchange.fail(error, &output)
         }
         if exchange.isFinished { finish(exchange, node) }
     }
@@ -104,25 +107,25 @@ package struct HTTPSession {
         isDraining = true
         exchange?.isLast = true
         let text = "this node is shutting down; resume from the last cursor at another node"
-        interruptFeed(GrepvineError.notApplied(.unavailable, text), node, &output)
+        interruptFeed(.notApplied(.unavailable, text), node, &output)
     }
 
     /// Ends the request in progress, and then the connection, if it is a stream of changes.
     private mutating func interruptFeed(
         _ failure: GrepvineError, _ node: Node, _ output: inout IOBuffer
     ) {
-        guard let exchange, exchange.isFeed else { return }
+        guard let exchange = currentExchange(on: node), exchange.isFeed else { return }
         (exchange.isLast, hasInterruptedFeed) = (true, true)
-        exchange.fail(HTTPProblem(failure), node, &output)
+        exchange.fail(HTTPProblem(failure), &output)
         finish(exchange, node)
     }
 
     /// Answers a request that arrives too slowly, and closes the connection.
     package mutating func timeOut(node: Node, output: inout IOBuffer) {
         let problem = HTTPProblem(408, "request-timeout", "the request arrived too slowly")
-        if let exchange {
+        if let exchange = currentExchange(on: node) {
             exchange.isLast = true
-            exchange.fail(problem, node, &output)
+            exchange.fail(problem, &output)
             finish(exchange, node)
         } else if unreadBody == nil {
             refuse(problem, node, &output)
@@ -133,9 +136,15 @@ package struct HTTPSession {
     /// Ends the request in progress, because the connection is closed.
     package mutating func close(node: Node) {
         isClosing = true
-        guard let exchange else { return }
-        exchange.abandon(.disconnected, node)
+        guard let exchange = currentExchange(on: node) else { return }
+        exchange.abandon(.disconnected)
         finish(exchange, node)
+    }
+
+    /// Returns the request in progress, which continues on this node.
+    private func currentExchange(on node: Node) -> HTTPExchange? {
+        exchange?.call.node = node
+        return exchange
     }
 
     private mutating func nextExchange(
@@ -153,7 +162,7 @@ package struct HTTPSession {
             exchange = HTTPExchange(
                 HTTPCall(
                     request, id: id, caller: Caller(origin: origin, session: self.id),
-                    lastNumber: lastNumber, now: node.now.instant))
+                    lastNumber: lastNumber, node: node))
             if isDraining { exchange?.isLast = true }
         } catch {
             refuse(error, node, &output)
@@ -193,7 +202,7 @@ package struct HTTPSession {
     }
 
     private mutating func finish(_ exchange: HTTPExchange, _ node: Node) {
-        exchange.call.releaseMemory(node)
+        exchange.call.releaseMemory()
         let call = exchange.call
         var record = HTTPRequestRecord(
             id: call.id, status: call.status ?? HTTPProblem.disconnected.status,

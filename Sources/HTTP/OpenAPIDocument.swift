@@ -21,8 +21,8 @@ struct OpenAPIDocument: HTTPHandler {
     private static let forOpenNode = text(allowsAnonymous: true)
     private static let forClosedNode = text(allowsAnonymous: false)
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
-        let body = node.allowsAnonymousClients ? Self.forOpenNode : Self.forClosedNode
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) {
+        let body = call.node.allowsAnonymousClients ? Self.forOpenNode : Self.forClosedNode
         call.respond(200, headers: [.contentType("application/json")], body: body, &output)
     }
 

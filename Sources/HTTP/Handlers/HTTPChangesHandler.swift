@@ -53,44 +53,43 @@ struct HTTPChangesHandler: HTTPHandler {
     var isCancelledByHalfClose: Bool { true }
     var isFeed: Bool { true }
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         var query = query
         query.restrict(to: call.caller)
-        call.submit(.changes(query), node)
+        call.submit(.changes(query))
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .changes(let batch) = response else { throw HTTPProblem(unexpected: response) }
         (stream, isAwaitingBatch) = (batch.stream, false)
         if call.status == nil {
             // A slow reader can take minutes for a batch. The server disconnects one that stalls.
-            node.keepStreamOpen(batch.stream, of: call.caller.session)
+            call.node.keepStreamOpen(batch.stream, of: call.caller.session)
             beginResponse(&call, &output)
         }
         let changes = batch.events.count { if case .change = $0 { true } else { false } }
         // A cursor cannot point into a batch, so one that exceeds the limit is left for the next
         // request. No batch is larger than the whole limit.
         guard !call.request.isHead, changes <= room ?? .max else {
-            return end(&call, node, &output)
+            return end(&call, &output)
         }
         room = room.map { $0 - changes }
         hasLastBatch = room == 0 || !follows && batch.isCaughtUp && batch.cursor != nil
         encoder.startBatch(batch)
         for event in batch.events { count(event) }
-        write(&call, node, &output)
+        write(&call, &output)
     }
 
     /// Writes the rest of the batch, and then requests the next. `deliver` does not request it, so
     /// that other connections get their turn while a reader catches up.
-    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
+    mutating func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         guard !isAwaitingBatch else { return }
-        write(&call, node, &output)
+        write(&call, &output)
         guard let stream, !encoder.hasMore else { return }
         isAwaitingBatch = true
-        call.submit(.changesNext(stream: stream), node)
+        call.submit(.changesNext(stream: stream))
     }
 
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {
@@ -101,8 +100,8 @@ struct HTTPChangesHandler: HTTPHandler {
         call.endStream(&output)
     }
 
-    mutating func cancel(_ call: inout HTTPCall, _ node: Node) {
-        if let stream = stream.take() { call.submit(.changesCancel(stream: stream), node) }
+    mutating func cancel(_ call: inout HTTPCall) {
+        if let stream = stream.take() { call.submit(.changesCancel(stream: stream)) }
     }
 
     private mutating func count(_ event: ChangeEvent) {
@@ -127,24 +126,22 @@ struct HTTPChangesHandler: HTTPHandler {
     }
 
     /// Writes records until the output is full, and ends the response after its last batch.
-    private mutating func write(
-        _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
-    ) {
+    private mutating func write(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         if encoder.hasMore {
             var chunk = IOBuffer(capacity: 1 << 10)
             while encoder.hasMore, !output.isBacklogged {
                 chunk.removeAll()
                 encoder.append(to: &chunk, upTo: HTTPGrepHandler.chunkSize)
                 if !chunk.isEmpty { call.write(UnsafeRawBufferPointer(chunk.readable), &output) }
-                if encoder.hasMore, node.context.slice.isOver { return call.yield() }
+                if encoder.hasMore, call.context.slice.isOver { return call.yield() }
             }
         }
         if !encoder.hasMore { (heldBytes, sharedBytes) = (0, 0) }
-        if hasLastBatch, !encoder.hasMore { end(&call, node, &output) }
+        if hasLastBatch, !encoder.hasMore { end(&call, &output) }
     }
 
-    private mutating func end(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
-        cancel(&call, node)
+    private mutating func end(_ call: inout HTTPCall, _ output: inout IOBuffer) {
+        cancel(&call)
         call.endStream(&output)
     }
 }

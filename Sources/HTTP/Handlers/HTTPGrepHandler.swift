@@ -21,40 +21,37 @@ struct HTTPGrepHandler: HTTPHandler {
     var isCancelledByHalfClose: Bool { true }
     var heldBytes: Int { encoder.heldBytes }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         var follow = GrepFollowOptions()
         let parsed = try GrepRequestBuilder(call, follow: &follow)
         if let followed = try follow.query(following: parsed) {
             let handler = HTTPChangesHandler(followed, includesTimes: parsed.includesTimes)
             successor = handler
-            return handler.endBody(&call, node, &output)
+            return handler.endBody(&call, &output)
         }
         var query = parsed.query
         query.renewsTimeout = parsed.timeout == nil
         query.restriction = call.caller.grepRestriction
         encoder = GrepJSONLinesEncoder(query.output, includesTimes: parsed.includesTimes)
         encoder.grouping = query.grouping
-        call.submit(.grep(query), deadline: parsed.timeout, node)
+        call.submit(.grep(query), deadline: parsed.timeout)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         switch response {
         case .hits(let batch):
-            encoder.startBatch(batch, elapsed: node.now.instant - call.started)
+            encoder.startBatch(batch, elapsed: call.node.now.instant - call.started)
             if call.status == nil {
                 call.beginStream(200, headers: [.contentType(Self.contentType)], &output)
             }
             if call.request.isHead {
-                if !encoder.hasSummary { call.submit(.grepCancel(stream: batch.stream), node) }
+                if !encoder.hasSummary { call.submit(.grepCancel(stream: batch.stream)) }
                 return call.endStream(&output)
             }
             stream = batch.stream
-            resume(&call, node, &output)
+            resume(&call, &output)
         case .failure(let failure) where call.status != nil:
             call.write(GrepJSONLinesEncoder.failure(failure), &output)
             call.endStream(&output)
@@ -63,7 +60,7 @@ struct HTTPGrepHandler: HTTPHandler {
     }
 
     /// Writes hits until the output is full, and requests the next batch once all are written.
-    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
+    mutating func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         guard let stream else { return }
         var chunk = IOBuffer(capacity: min(2 * Self.chunkSize, 2 * encoder.batchSize))
         while encoder.hasMore {
@@ -71,10 +68,10 @@ struct HTTPGrepHandler: HTTPHandler {
             chunk.removeAll()
             encoder.append(to: &chunk, upTo: Self.chunkSize)
             call.write(UnsafeRawBufferPointer(chunk.readable), &output)
-            if encoder.hasMore, node.context.slice.isOver { return call.yield() }
+            if encoder.hasMore, call.context.slice.isOver { return call.yield() }
         }
         self.stream = nil
         guard !encoder.isFinished else { return call.endStream(&output) }
-        call.submit(.grepNext(stream: stream), node)
+        call.submit(.grepNext(stream: stream))
     }
 }

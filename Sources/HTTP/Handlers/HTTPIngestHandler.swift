@@ -47,44 +47,39 @@ struct HTTPIngestHandler: HTTPHandler {
             && inFlight.count < Self.maxBatchesInFlight
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
-        if let failure = node.ingest.admitRequest(node.context) { throw HTTPProblem(failure) }
-        let settings = node.context.configuration.ingest
+    mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
+        if let failure = call.node.ingest.admitRequest(call.context) { throw HTTPProblem(failure) }
+        let settings = call.context.configuration.ingest
         call.bodyLimit = settings.maxBodySize
         if idempotent != nil { call.bodyLimit = min(call.bodyLimit, settings.maxIdempotentSize) }
         let type = call.request.header("content-type")?.lowercased() ?? ""
         let name = String(type.prefix { $0 != ";" && $0 != " " })
         splitter = DocumentSplitter(
-            maxDocumentSize: node.context.limits.maxValueSize,
+            maxDocumentSize: call.context.limits.maxValueSize,
             acceptsArrays: !["ndjson", "jsonl", "jsonlines"].contains { name.hasSuffix($0) },
             isText: template.isText)
     }
 
     mutating func receive(
-        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if idempotent?.append(body) == nil {
             splitter.append(body)
-            try checkSpace(call, node)
-            submitBatches(&call, node)
+            try checkSpace(call)
+            submitBatches(&call)
             // `resume` submits the first documents even if the client sends no more for a while.
             // A yield restarts the client timeout, so a part of a document must not cause one.
             if !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
         }
-        updateReservation(&call, node)
+        updateReservation(&call)
     }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
-        guard idempotent?.claim(&call, node) == nil else { return }
+    mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
+        guard idempotent?.claim(&call) == nil else { return }
         splitter.finish()
-        try checkSpace(call, node)
+        try checkSpace(call)
         (isSplit, isHolding) = (true, false)
-        try proceed(&call, node, &output)
+        try proceed(&call, &output)
     }
 
     mutating func failBody(_ problem: HTTPProblem) throws(HTTPProblem) {
@@ -92,16 +87,13 @@ struct HTTPIngestHandler: HTTPHandler {
         failure = problem
     }
 
-    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         if !isHolding, inFlight.isEmpty, idempotent == nil { splitter.flush() }
-        try proceed(&call, node, &output)
+        try proceed(&call, &output)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if inFlight.removeValue(forKey: number) != nil {
             switch response {
@@ -111,36 +103,36 @@ struct HTTPIngestHandler: HTTPHandler {
             case .failure(let reason): failure = failure ?? HTTPProblem.retryLater(reason)
             default: throw HTTPProblem(unexpected: response)
             }
-        } else if let outcome = try idempotent?.deliver(response, &call, node) {
+        } else if let outcome = try idempotent?.deliver(response, &call) {
             return respond(outcome.result, isRepeated: outcome.isRepeated, &call, &output)
         }
-        try proceed(&call, node, &output)
+        try proceed(&call, &output)
     }
 
     /// Submits what is ready, and ends the request when no batch is left.
     private mutating func proceed(
-        _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
+        _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard idempotent?.isWriting != false else { return }
-        submitBatches(&call, node)
-        if idempotent != nil { splitHeldBody(&call, node) }
-        updateReservation(&call, node)
+        submitBatches(&call)
+        if idempotent != nil { splitHeldBody(&call) }
+        updateReservation(&call)
         // A failure waits for the other batches, which could otherwise overtake the client's retry.
         guard inFlight.isEmpty else { return }
         if let failure { throw failure }
         guard isSplit else { return }
-        if result.rejected > 0 { logRejections(call, node) }
+        if result.rejected > 0 { logRejections(call) }
         let needsHint = result.isWrongFormat && !template.isText
         if needsHint {
             result = IngestResult(rejected: result.rejected, errors: [result.errors[0]])
         }
         if result.stored == 0, result.rejected > 0 { throw .allRejected(result, hints: needsHint) }
-        guard idempotent?.complete(result, &call, node) == nil else { return }
+        guard idempotent?.complete(result, &call) == nil else { return }
         respond(result, isRepeated: false, &call, &output)
     }
 
     /// Passes the body of an idempotent request to the splitter, a few blocks in each turn.
-    private mutating func splitHeldBody(_ call: inout HTTPCall, _ node: Node) {
+    private mutating func splitHeldBody(_ call: inout HTTPCall) {
         for _ in 0..<8 {
             guard wantsBody, !isSplit else { return }
             if let block = idempotent?.nextBlock() {
@@ -149,58 +141,60 @@ struct HTTPIngestHandler: HTTPHandler {
                 splitter.finish()
                 isSplit = true
             }
-            submitBatches(&call, node)
+            submitBatches(&call)
         }
         call.yield()
     }
 
     /// Refuses held documents that do not fit, and releases them if there is plenty of space.
-    private mutating func checkSpace(_ call: HTTPCall, _ node: Node) throws(HTTPProblem) {
+    private mutating func checkSpace(_ call: HTTPCall) throws(HTTPProblem) {
         guard isHolding else { return }
         let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
         let size = splitter.heldBytes + count * template.prefix.count
         do throws(GrepvineError) {
-            isHolding = try node.ingest.mustHold(
+            isHolding = try call.node.ingest.mustHold(
                 size: size, count: count, reserved: call.bodyBytes, isStream: isStream,
-                node.context, node.replica)
+                call.context, call.node.replica)
         } catch {
             throw HTTPProblem.retryLater(error)
         }
-        if isStream, node.now.instant - call.started > Self.maxStreamDelay { isHolding = false }
+        if isStream, call.node.now.instant - call.started > Self.maxStreamDelay {
+            isHolding = false
+        }
     }
 
-    private mutating func submitBatches(_ call: inout HTTPCall, _ node: Node) {
+    private mutating func submitBatches(_ call: inout HTTPCall) {
         while !isHolding, failure == nil, inFlight.count < Self.maxBatchesInFlight,
             let next = splitter.nextBatch()
         {
             result.add(next.rejections)
-            node.context.metrics.ingest.rejectedDocuments += UInt64(next.rejections.rejected)
+            call.context.metrics.ingest.rejectedDocuments += UInt64(next.rejections.rejected)
             guard !next.documents.isEmpty else { continue }
             var batch = template
             batch.documents = next.documents
             if case .generated = batch.keys {
                 batch.keys = .generated(
-                    stem: idempotent?.stem ?? node.ingest.nextKeyStem(node.context))
+                    stem: idempotent?.stem ?? call.node.ingest.nextKeyStem(call.context))
             }
-            let number = call.submit(.ingest(batch), node)
+            let number = call.submit(.ingest(batch))
             inFlight[number] = (next.documents.size, next.documents.count)
         }
     }
 
     /// Counts the memory that the request holds towards the `MemoryBudget`.
-    private func updateReservation(_ call: inout HTTPCall, _ node: Node) {
+    private func updateReservation(_ call: inout HTTPCall) {
         var held = splitter.heldBytes + (idempotent?.heldBytes ?? 0)
         for batch in inFlight.values { held += batch.size }
-        call.holdBody(held, node)
+        call.holdBody(held)
     }
 
-    private func logRejections(_ call: HTTPCall, _ node: Node) {
+    private func logRejections(_ call: HTTPCall) {
         guard let first = result.errors.first else { return }
         if result.errors.contains(where: { $0.code == IngestError.permissionDenied }) {
-            node.access.record(
-                .key(template.prefix), of: call.caller, in: "toplevel", node.context)
+            call.node.access.record(
+                .key(template.prefix), of: call.caller, in: "toplevel", call.context)
         }
-        node.context.warn(
+        call.context.warn(
             "ingest-rejected",
             [
                 "request_id": .text(call.id), "stored": .count(result.stored),

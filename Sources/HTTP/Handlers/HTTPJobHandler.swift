@@ -16,9 +16,7 @@ struct HTTPJobHandler: HTTPHandler {
     /// The valid values of `ttl_ms`.
     static let lifetimes = 1...Int(GrepJob.lifetimes.upperBound.wholeMilliseconds)
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         let id = String(decoding: call.pathArgument, as: UTF8.self)
         let request: JobRequest =
             switch action {
@@ -28,12 +26,11 @@ struct HTTPJobHandler: HTTPHandler {
             case .cancel: .cancel(id)
             }
         let requestID = call.nextRequestID()
-        node.submit(request, by: call.caller, requestID)
+        call.node.submit(request, by: call.caller, requestID)
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .job(let report) = response else { throw HTTPProblem(unexpected: response) }
         guard action != .list, let job = report.jobs.first else {

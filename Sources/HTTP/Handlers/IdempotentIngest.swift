@@ -78,22 +78,22 @@ struct IdempotentIngest {
     }
 
     /// Creates the record, after the whole body has arrived.
-    mutating func claim(_ call: inout HTTPCall, _ node: Node) {
+    mutating func claim(_ call: inout HTTPCall) {
         if !partialBlock.isEmpty { closeBlock() }
-        record.stem = node.ingest.nextKeyStem(tag: Array(identity.prefix(8)), node.context)
+        record.stem = call.node.ingest.nextKeyStem(tag: Array(identity.prefix(8)), call.context)
         (phase, claims) = (.claiming, claims + 1)
-        writeRecord(ifVersion: nil, &call, node)
+        writeRecord(ifVersion: nil, &call)
     }
 
     /// Adds the counts to the record, after all documents have been written.
-    mutating func complete(_ result: IngestResult, _ call: inout HTTPCall, _ node: Node) {
+    mutating func complete(_ result: IngestResult, _ call: inout HTTPCall) {
         guard case .writing(let version) = phase else { return }
         (phase, record.result) = (.completing, result)
-        writeRecord(ifVersion: version, &call, node)
+        writeRecord(ifVersion: version, &call)
     }
 
     /// Takes the response to a request for the record. Returns the outcome once it is known.
-    mutating func deliver(_ response: Response, _ call: inout HTTPCall, _ node: Node)
+    mutating func deliver(_ response: Response, _ call: inout HTTPCall)
         throws(HTTPProblem) -> (result: IngestResult, isRepeated: Bool)?
     {
         switch (phase, response) {
@@ -105,15 +105,15 @@ struct IdempotentIngest {
             // A full cluster refuses a new record, but can still answer from an existing one.
             if failure.code == .overloaded { refusal = failure }
             phase = .reading
-            call.submit(.systemRecord(.read(name: name)), node)
-        case (.reading, .entry(let entry)): return try adopt(entry, &call, node)
+            call.submit(.systemRecord(.read(name: name)))
+        case (.reading, .entry(let entry)): return try adopt(entry, &call)
         case (_, .failure(let failure)): throw .retryLater(failure)
         default: throw HTTPProblem(unexpected: response)
         }
         return nil
     }
 
-    private mutating func adopt(_ entry: StoredEntry?, _ call: inout HTTPCall, _ node: Node)
+    private mutating func adopt(_ entry: StoredEntry?, _ call: inout HTTPCall)
         throws(HTTPProblem) -> (result: IngestResult, isRepeated: Bool)?
     {
         guard let entry else {
@@ -122,7 +122,7 @@ struct IdempotentIngest {
             guard refusal == nil, claims < Self.maxClaims else {
                 throw .retryLater(refusal ?? Self.contention)
             }
-            claim(&call, node)
+            claim(&call)
             return nil
         }
         guard let stored = IdempotencyRecord(decoding: entry.value),
@@ -144,13 +144,10 @@ struct IdempotentIngest {
         partialBlock = []
     }
 
-    private func writeRecord(
-        ifVersion version: GrepvineVersion?, _ call: inout HTTPCall, _ node: Node
-    ) {
-        let ttl = node.context.configuration.ingest.idempotencyWindow
+    private func writeRecord(ifVersion version: GrepvineVersion?, _ call: inout HTTPCall) {
+        let ttl = call.context.configuration.ingest.idempotencyWindow
         call.submit(
-            .systemRecord(.write(name: name, value: record.encoded, ifVersion: version, ttl: ttl)),
-            node)
+            .systemRecord(.write(name: name, value: record.encoded, ifVersion: version, ttl: ttl)))
     }
 }
 

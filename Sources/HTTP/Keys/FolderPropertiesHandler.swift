@@ -1,4 +1,3 @@
-import GrepvineEngine
 import GrepvineTransport
 
 /// The handler of WebDAV's PROPFIND for a folder (RFC 4918 §9.1). sccache asks for the parent of a
@@ -6,9 +5,7 @@ import GrepvineTransport
 struct FolderPropertiesHandler: HTTPHandler {
     static let contentType = "application/xml"
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         guard call.pathArgument.last == UInt8(ascii: "/"), call.request.header("depth") == "0"
         else {
             throw .badRequest("PROPFIND is supported only for a path that ends in /, with Depth: 0")

@@ -32,48 +32,43 @@ struct KeyListHandler: HTTPHandler {
         }
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         listing.query.restriction = call.caller.grepRestriction
         listing.query.consistency =
-            level ?? (node.configuration.readConsistency == .one ? .one : .quorum)
-        search(&call, node, &output)
+            level ?? (call.node.configuration.readConsistency == .one ? .one : .quorum)
+        search(&call, &output)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         stream = nil
         guard case .hits(let batch) = response else { throw HTTPProblem(unexpected: response) }
-        switch listing.add(batch, elapsed: node.now.instant - call.started) {
+        switch listing.add(batch, elapsed: call.node.now.instant - call.started) {
         case .nextBatch:
             stream = batch.stream
-            call.submit(.grepNext(stream: batch.stream), node)
-        case .nextGrep: search(&call, node, &output)
+            call.submit(.grepNext(stream: batch.stream))
+        case .nextGrep: search(&call, &output)
         case .done:
             guard listing.summary.isComplete else { throw Self.incomplete(listing.summary) }
-            respond(&call, node, &output)
+            respond(&call, &output)
         }
     }
 
-    func cancel(_ call: inout HTTPCall, _ node: Node) {
-        if let stream { call.submit(.grepCancel(stream: stream), node) }
+    func cancel(_ call: inout HTTPCall) {
+        if let stream { call.submit(.grepCancel(stream: stream)) }
     }
 
-    private mutating func search(
-        _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
-    ) {
-        guard let grep = listing.nextGrep(cluster: node.topology?.clusterID) else {
-            return respond(&call, node, &output)
+    private mutating func search(_ call: inout HTTPCall, _ output: inout IOBuffer) {
+        guard let grep = listing.nextGrep(cluster: call.node.topology?.clusterID) else {
+            return respond(&call, &output)
         }
-        call.submit(grep, node)
+        call.submit(grep)
     }
 
-    private func respond(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
+    private func respond(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         var headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
-        if listing.query.consistency == .one, node.topology?.replicas ?? 1 > 1 {
+        if listing.query.consistency == .one, call.node.topology?.replicas ?? 1 > 1 {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
         let body = listing.page.document(isLast: !listing.hasMore)

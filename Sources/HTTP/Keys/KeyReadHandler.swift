@@ -28,10 +28,8 @@ struct KeyReadHandler: HTTPHandler {
         lines = range
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
-        try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]), node)
+    mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
+        try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]))
         guard let text = call.text("path") else { return }
         guard lines == nil else { throw .badRequest("path and lines exclude one another") }
         do { path = try JSONQuery(text) } catch {
@@ -39,23 +37,20 @@ struct KeyReadHandler: HTTPHandler {
         }
     }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         let key = request.key
         level = request.session.level(
-            forReading: key, requested: request.level ?? node.configuration.readConsistency)
-        call.submit(.get(key, level, atLeast: request.session.version(of: key)), node)
+            forReading: key, requested: request.level ?? call.node.configuration.readConsistency)
+        call.submit(.get(key, level, atLeast: request.session.version(of: key)))
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if let read = pathRead {
             return try send(read.selection(from: response), read.headers, &call, &output)
         }
-        guard decoding == nil || call.reservePages(after: response, node) else { return }
+        guard decoding == nil || call.reservePages(after: response) else { return }
         let step: DecodedRead.Step?
         do throws(GrepvineError) { step = try decoding?.receive(response) } catch {
             throw HTTPProblem(error)
@@ -63,23 +58,25 @@ struct KeyReadHandler: HTTPHandler {
         switch step {
         case nil:
             guard case .entry(let entry) = response else { throw HTTPProblem(unexpected: response) }
-            try respond(with: entry, &call, node, &output)
-        case .send(let next): call.submit(next, node)
-        case .decode(let entry): call.decode(entry, node)
-        case .finish(let entry): try respond(with: entry, &call, node, &output)
+            try respond(with: entry, &call, &output)
+        case .send(let next): call.submit(next)
+        case .decode(let entry): call.decode(entry)
+        case .finish(let entry): try respond(with: entry, &call, &output)
         }
     }
 
     private mutating func respond(
-        with entry: StoredEntry?, _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
+        with entry: StoredEntry?, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         // A cache may keep the response, but must validate it before each use.
         var headers = [HTTPHeader("cache-control", "private, no-cache")]
+        let node = call.node
         let isWeakRead = (level == .one || level == .localQuorum) && request.owners(node).count > 1
         if entry?.mayBeStale ?? isWeakRead {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
-        guard let entry else { throw request.notFound(headers + request.missingReplicas(node)) }
+        let missing = request.missingReplicas(node)
+        guard let entry else { throw request.notFound(headers + missing) }
         headers.append(.entityTag(entry.version))
         if let expiry = entry.expiry { headers.append(.timeToLive(expiry - node.now.wall)) }
         guard !entry.contentType.isCollection || decoding != nil else {
@@ -89,24 +86,22 @@ struct KeyReadHandler: HTTPHandler {
                 "the key holds a \(entry.contentType.redisName); use decode or the Redis protocol",
                 headers: headers + [HTTPHeader("grepvine-size", "\(size)")])
         }
+        headers += missing
         let required = VersionPrecondition(required: request.precondition.required)
         guard required.holds(for: entry.version, hasValue: true) else {
             throw request.preconditionFailed(
-                "the key has the version \(entry.version), which If-Match does not list",
-                headers + request.missingReplicas(node))
+                "the key has the version \(entry.version), which If-Match does not list", headers)
         }
         guard request.precondition.holds(for: entry.version, hasValue: true) else {
-            return call.respond(
-                304, headers: headers + request.missingReplicas(node), &output)
+            return call.respond(304, headers: headers, &output)
         }
-        headers += request.missingReplicas(node)
         guard let path else { return try send(entry, headers, &call, &output) }
         let read = PathRead(path: path, entry: entry, headers: headers)
         guard !read.isQuick else {
             return try send(read.selection(from: read.evaluate()), headers, &call, &output)
         }
         pathRead = read
-        call.runOnWorker(holding: entry.value.count, node) { read.evaluate() }
+        call.runOnWorker(holding: entry.value.count) { read.evaluate() }
     }
 
     /// Responds with the requested lines of the value, or with a byte range of those.

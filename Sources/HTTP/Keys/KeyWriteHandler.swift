@@ -29,18 +29,16 @@ struct KeyWriteHandler: HTTPHandler {
         isPatch = call.request.method == "PATCH"
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         // The outcome of a precondition reveals the version.
         let access: KeyAccess = isConditional ? .readWrite : .write
         let rule = isPatch ? CommandDefinition.rule(of: "json.merge") : isDelete ? .delete : .set
-        try call.authorize(Operation(rule, keys: [(request.key.bytes, access)]), node)
+        try call.authorize(Operation(rule, keys: [(request.key.bytes, access)]))
         if isConditional, request.level == .all {
             throw .badRequest("a quorum decides a conditional write or patch, so it cannot use ALL")
         }
         guard !isDelete else { return }
-        call.bodyLimit = node.context.limits.maxValueSize
+        call.bodyLimit = call.context.limits.maxValueSize
         guard !isPatch else { return try Self.checkPatch(call.request) }
         guard call.request.header("content-range") == nil else {
             throw .badRequest("a PUT replaces the whole value, so it cannot have a Content-Range")
@@ -51,30 +49,27 @@ struct KeyWriteHandler: HTTPHandler {
             GrepvineContentType.init(mediaType:))
     }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         let (key, level) = (request.key, request.level)
         guard !isDelete else {
-            call.submit(
-                isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), node)
+            call.submit(isConditional ? conditional(AtomicCommand("del")) : .delete(key, level))
             return
         }
         guard !isPatch else {
             let merge = AtomicCommand([Array("json.merge".utf8), Array("$".utf8), call.body])
-            call.submit(conditional(merge), node)
+            call.submit(conditional(merge))
             return
         }
-        guard isEdit, requestedType == nil else { return try write(over: nil, &call, node) }
+        guard isEdit, requestedType == nil else { return try write(over: nil, &call) }
         isReading = true
-        call.submit(.get(key, .quorum), node)
+        call.submit(.get(key, .quorum))
     }
 
-    private mutating func write(over old: StoredEntry?, _ call: inout HTTPCall, _ node: Node)
+    private mutating func write(over old: StoredEntry?, _ call: inout HTTPCall)
         throws(HTTPProblem)
     {
         // The node may have joined the cluster, and received its rules, since the request began.
-        let (key, rules) = (request.key, node.context.prefixRules)
+        let (key, rules) = (request.key, call.context.prefixRules)
         let plan = DocumentPlan(
             type: requestedType, expiration: requestedExpiration,
             inheritedType: old?.contentType ?? .bytes, isEdit: isEdit,
@@ -85,19 +80,18 @@ struct KeyWriteHandler: HTTPHandler {
         } catch {
             throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
         }
-        if let failure = node.context.sizeFailure(ofValue: value.count) {
+        if let failure = call.context.sizeFailure(ofValue: value.count) {
             throw HTTPProblem(failure)
         }
         expiration = plan.expiration
         call.submit(
             isConditional
                 ? conditional(AtomicCommand(setting: value, plan.type, expiration))
-                : .set(key, value: value, plan.type, expiration, request.level), node)
+                : .set(key, value: value, plan.type, expiration, request.level))
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if isReading {
             isReading = false
@@ -105,19 +99,19 @@ struct KeyWriteHandler: HTTPHandler {
                 throw HTTPProblem(GrepvineError(unexpected: response).with(.notApplied))
             }
             guard request.precondition.holds(for: old?.version, hasValue: old != nil) else {
-                throw unmetPrecondition(node)
+                throw unmetPrecondition(call.node)
             }
-            return try write(over: old, &call, node)
+            return try write(over: old, &call)
         }
-        let (version, existed) = try result(of: response, node)
+        let (version, existed) = try result(of: response, call.node)
         request.session.record(version, of: request.key)
         var headers = [HTTPHeader(KeyRequest.sessionHeader, request.session.text)]
         guard !isDelete else {
-            headers += request.missingReplicas(node)
+            headers += request.missingReplicas(call.node)
             guard existed else { throw request.notFound(headers) }
             return call.respond(204, headers: headers, &output)
         }
-        headers += [.entityTag(version)] + request.missingReplicas(node)
+        headers += [.entityTag(version)] + request.missingReplicas(call.node)
         if case .after(let time) = expiration { headers.append(.timeToLive(time)) }
         call.respond(existed ? 204 : 201, headers: headers, &output)
     }

@@ -38,57 +38,54 @@ struct HTTPMCPHandler: HTTPHandler {
 
     var isCancelledByHalfClose: Bool { true }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         guard
             call.request.header("content-type").flatMap(GrepvineContentType.init(mediaType:))
                 == .json
         else {
             throw HTTPProblem(415, "unsupported-media-type", "the body must be application/json")
         }
-        let server = MCPServer(allowsWrites: node.configuration.allowsMCPWrites)
+        let server = MCPServer(allowsWrites: call.node.configuration.allowsMCPWrites)
         switch server.receive(call.body, headers: call.request.headers) {
         case .reply(let reply): Self.respond(reply, &call, &output)
         case .cancel, .ignore: call.respond(202, &output)
         case .call(let new):
             tool = new
-            proceed(tool?.start(at: node.now.instant), &call, node, &output)
+            proceed(tool?.start(at: call.node.now.instant), &call, &output)
         }
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) {
-        if tool?.tool.isReadOnly == true, !call.reservePages(after: response, node) { return }
-        proceed(tool?.receive(response, at: node.now.instant), &call, node, &output)
+        if tool?.tool.isReadOnly == true, !call.reservePages(after: response) { return }
+        proceed(tool?.receive(response, at: call.node.now.instant), &call, &output)
     }
 
     private mutating func proceed(
-        _ step: MCPCall.Step?, _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
+        _ step: MCPCall.Step?, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) {
         switch step {
         case nil: break
-        case .decode(let entry): call.decode(entry, node)
+        case .decode(let entry): call.decode(entry)
         case .send(let request):
             do {
-                call.submit(try Self.authorized(request, &call, node), node)
+                call.submit(try Self.authorized(request, &call))
             } catch {
                 let failure = GrepvineError.notApplied(
                     GrepvineError.Code(rawValue: error.code), error.detail)
-                deliver(.failure(failure), call.lastNumber, &call, node, &output)
+                deliver(.failure(failure), call.lastNumber, &call, &output)
             }
         case .reply(let reply):
             if let tool, let outcome = tool.outcome {
-                node.context.metrics.mcp.count(tool.tool.name, outcome)
+                call.context.metrics.mcp.count(tool.tool.name, outcome)
             }
             Self.respond(reply, &call, &output)
         }
     }
 
     /// Returns the request, limited to the caller's keys. Throws if the caller may not send it.
-    private static func authorized(_ request: Request, _ call: inout HTTPCall, _ node: Node)
+    private static func authorized(_ request: Request, _ call: inout HTTPCall)
         throws(HTTPProblem) -> Request
     {
         // A tool uses only the cluster's ID, to make a cursor.
@@ -96,7 +93,7 @@ struct HTTPMCPHandler: HTTPHandler {
         guard let operation = request.operation else {
             preconditionFailure("a tool sent a request without an access rule")
         }
-        try call.authorize(operation, node)
+        try call.authorize(operation)
         switch request {
         case .grep(var query):
             query.restriction = call.caller.grepRestriction

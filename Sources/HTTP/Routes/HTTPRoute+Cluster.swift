@@ -94,20 +94,17 @@ private struct ReportHandler: HTTPHandler {
     let request: Request
     var listsOwners = false
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         guard let operation = request.operation else { preconditionFailure("\(request)") }
-        try call.authorize(operation, node)
-        call.submit(request, node)
+        try call.authorize(operation)
+        call.submit(request)
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var response = response
-        node.context.useClientAddresses(in: &response)
+        call.context.useClientAddresses(in: &response)
         switch response {
         case .topologyReport(let report):
             call.respond(json: TopologyFormatter(report).json(listsOwners: listsOwners), &output)
@@ -125,23 +122,22 @@ private struct StatusHandler: HTTPHandler {
     /// The position in `members` for each unanswered query.
     private var waiting: [UInt64: Int] = [:]
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
-        call.submit(.members, node)
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) {
+        call.submit(.members)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var response = response
-        node.context.useClientAddresses(in: &response)
+        call.context.useClientAddresses(in: &response)
         switch (response, waiting.removeValue(forKey: number)) {
         case (.members(let statuses), nil):
-            guard let topology = node.topology else {
-                let reason = node.notReadyReason ?? "the node is not ready"
+            guard let topology = call.node.topology else {
+                let reason = call.node.notReadyReason ?? "the node is not ready"
                 return call.respond(json: ClusterHealth(problems: [reason]).json, &output)
             }
-            try query(MemberList(topology, statuses), &call, node)
+            try query(MemberList(topology, statuses), &call)
         case (.health(let health), let index?): members[index].health = health
         case (.repair(let repair), let index?): members[index].repair = repair
         case (.settings(let settings), let index?): members[index].settings = settings
@@ -152,9 +148,7 @@ private struct StatusHandler: HTTPHandler {
         call.respond(json: ClusterHealth(list, members).json, &output)
     }
 
-    private mutating func query(_ list: MemberList, _ call: inout HTTPCall, _ node: Node)
-        throws(HTTPProblem)
-    {
+    private mutating func query(_ list: MemberList, _ call: inout HTTPCall) throws(HTTPProblem) {
         (self.list, members) = (list, list.members.map(ClusterHealth.MemberHealth.init))
         let mayReadSettings = call.caller.permissions.denial(of: Operation(.configGet)) == nil
         for (index, member) in members.enumerated() where member.isWorthAsking {
@@ -162,7 +156,7 @@ private struct StatusHandler: HTTPHandler {
             {
                 let id = call.nextRequestID()
                 do {
-                    try node.ask(member.member.id, for: report, id)
+                    try call.node.ask(member.member.id, for: report, id)
                 } catch {
                     throw HTTPProblem(error)
                 }

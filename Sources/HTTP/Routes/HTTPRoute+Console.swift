@@ -43,10 +43,8 @@ private enum ConsoleHandler: HTTPHandler {
         "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml",
     ]
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
-        let files = node.configuration.webConsoleFiles
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
+        let files = call.node.configuration.webConsoleFiles
         guard !files.isEmpty else {
             throw .notFound("this node has no web console; grepvine serve and dev have one")
         }

@@ -32,14 +32,12 @@ extension HTTPRoute {
 private enum MonitoringHandler: HTTPHandler {
     case liveness, readiness, metrics
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         let text =
             switch self {
             case .liveness: "ok\n"
-            case .readiness: try Self.readiness(of: node)
-            case .metrics: PrometheusRenderer.text(node)
+            case .readiness: try Self.readiness(of: call.node)
+            case .metrics: PrometheusRenderer.text(call.node)
             }
         let type = "text/plain; \(self == .metrics ? "version=0.0.4; " : "")charset=utf-8"
         call.respond(200, headers: [.contentType(type)], body: Array(text.utf8), &output)

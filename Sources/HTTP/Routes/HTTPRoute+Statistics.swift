@@ -52,21 +52,18 @@ private struct StatisticsHandler: HTTPHandler {
     let isTop: Bool
     var isCancelledByHalfClose: Bool { true }
 
-    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-        throws(HTTPProblem)
-    {
+    func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         var query = StatisticsQuery(prefix: try call.keyPrefix())
         query.restriction = call.caller.grepRestriction
         if isTop {
             query.limit = try call.limit(in: StatisticsQuery.limits) ?? 10
             query.includesSizes = try call.flag("sizes") != false
         }
-        call.submit(.statistics(query), node)
+        call.submit(.statistics(query))
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .statistics(let statistics) = response else {
             throw HTTPProblem(unexpected: response)

@@ -15,21 +15,18 @@ struct HTTPBodyTests {
         var wantsBody = true
         var streamed: [UInt8] = []
 
-        mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
-            wantsBody = call.parameter("hold") == nil || node.now.instant > call.started
+        mutating func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) {
+            wantsBody = call.parameter("hold") == nil || call.node.now.instant > call.started
         }
 
         mutating func receive(
-            body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
-            _ output: inout IOBuffer
+            body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ output: inout IOBuffer
         ) {
             #expect(wantsBody && body.count <= 64 << 10)
             streamed += body
         }
 
-        func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
-            throws(HTTPProblem)
-        {
+        func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
             if call.parameter("late") != nil {
                 throw HTTPProblem(GrepvineError.notApplied(.timedOut, "late"))
             }
