@@ -116,9 +116,6 @@ struct HTTPRoute: Sendable {
                 throw .badRequest("\(name) is specified more than once")
             }
         }
-        if let missing = known.first(where: { $0.isRequired && !seen.contains($0.name) }) {
-            throw .badRequest("\(missing.name) is required")
-        }
         return given
     }
 

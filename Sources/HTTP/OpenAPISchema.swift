@@ -73,25 +73,18 @@ struct OpenAPIParameter: Sendable {
     let name: String
     let schema: OpenAPISchema
     let description: String
-    let isRequired: Bool
+    var isRequired: Bool { location == .path }
 
     static func path(_ name: String, _ schema: OpenAPISchema, _ description: String) -> Self {
-        Self(
-            location: .path, name: name, schema: schema, description: description, isRequired: true)
+        Self(location: .path, name: name, schema: schema, description: description)
     }
 
-    static func query(
-        _ name: String, _ schema: OpenAPISchema, _ description: String, isRequired: Bool = false
-    ) -> Self {
-        Self(
-            location: .query, name: name, schema: schema, description: description,
-            isRequired: isRequired)
+    static func query(_ name: String, _ schema: OpenAPISchema, _ description: String) -> Self {
+        Self(location: .query, name: name, schema: schema, description: description)
     }
 
     static func header(_ name: String, _ schema: OpenAPISchema, _ description: String) -> Self {
-        Self(
-            location: .header, name: name, schema: schema, description: description,
-            isRequired: false)
+        Self(location: .header, name: name, schema: schema, description: description)
     }
 }
 
