@@ -246,6 +246,9 @@ extension HTTPCall {
 extension HTTPHeader {
     static func contentType(_ type: String) -> HTTPHeader { HTTPHeader("content-type", type) }
 
+    static let uncachedJSON = [
+        contentType("application/json"), HTTPHeader("cache-control", "no-store"),
+    ]
     static let sandboxPolicy = "default-src 'none'; sandbox"
 
     /// The headers of every response. They keep a browser from running a stored value as a page.

@@ -39,10 +39,15 @@ struct HTTPProblem: Error, Equatable {
         HTTPProblem(400, GrepvineError.Code.badRequest.rawValue, detail)
     }
 
-    static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
+    static func notFound(_ detail: String, headers: [HTTPHeader] = []) -> HTTPProblem {
+        HTTPProblem(404, "not-found", detail, headers: headers)
+    }
 
     /// Creates the problem for a failure, or for a response of a type that was not asked for.
     init(unexpected response: Response) { self.init(GrepvineError(unexpected: response)) }
+
+    /// The problem as the failure of a request that has changed nothing.
+    var failure: GrepvineError { .notApplied(GrepvineError.Code(rawValue: code), detail) }
 
     /// The outcome of a request whose connection closed. It is only counted and logged.
     static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")
@@ -53,7 +58,7 @@ struct HTTPProblem: Error, Equatable {
         status == 504 ? HTTPProblem(503, code, detail, headers: headers + [Self.retryAfter]) : self
     }
 
-    private static let retryAfter = HTTPHeader("retry-after", "1")
+    static let retryAfter = HTTPHeader("retry-after", "1")
 
     private static func status(of code: GrepvineError.Code) -> Int {
         switch code {

@@ -51,6 +51,8 @@ struct OpenAPISchema: Sendable {
         any.with("anyOf", .array(schemas.map(\.json)))
     }
 
+    func described(_ text: String) -> OpenAPISchema { with("description", .text(text)) }
+
     var orNull: OpenAPISchema { .anyOf(self, .null) }
     /// The schema of an object, changed to allow no further members.
     var closed: OpenAPISchema { with("additionalProperties", .bool(false)) }

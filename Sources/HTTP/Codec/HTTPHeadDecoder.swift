@@ -12,8 +12,6 @@ struct HTTPHeadDecoder {
     private var headers: [HTTPHeader] = []
     private var size = 0
 
-    init() {}
-
     /// Whether a part of a head has been consumed.
     var hasStarted: Bool { size > 0 }
 

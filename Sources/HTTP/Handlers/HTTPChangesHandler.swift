@@ -94,9 +94,7 @@ struct HTTPChangesHandler: HTTPHandler {
 
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {
         guard !encoder.isWithinRecord else { return }
-        let failure = GrepvineError.notApplied(
-            GrepvineError.Code(rawValue: problem.code), problem.detail)
-        call.write(GrepJSONLinesEncoder.failure(failure), &output)
+        call.write(GrepJSONLinesEncoder.failure(problem.failure), &output)
         call.endStream(&output)
     }
 

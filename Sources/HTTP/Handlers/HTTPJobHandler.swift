@@ -53,11 +53,8 @@ struct HTTPJobHandler: HTTPHandler {
                     + known.joined(separator: ", "))
         }
         func value(_ name: String) -> JSONValue? { members.first { $0.name == name }?.value }
-        var id: String?
-        if let given = value("id") {
-            guard case .text(let text) = given else { throw .badRequest("id must be a string") }
-            id = text
-        }
+        let id = value("id")?.string
+        guard id != nil || value("id") == nil else { throw .badRequest("id must be a string") }
         if value("action") == .text("compact") {
             guard members.allSatisfy({ ["action", "id"].contains($0.name) }) else {
                 throw .badRequest("a compaction covers all keys, and takes only action and id")

@@ -46,10 +46,8 @@ extension HTTPProblem {
     /// Returns the problem for a failure that may not recur. Its status is 503 whatever the code,
     /// because that is the one status after which all log shippers keep their data.
     static func retryLater(_ failure: GrepvineError) -> HTTPProblem {
-        HTTPProblem(
-            503, failure.code.rawValue,
-            "\(failure.cause); repeat the request",
-            headers: [HTTPHeader("retry-after", "1")])
+        let detail = "\(failure.cause); repeat the request"
+        return HTTPProblem(503, failure.code.rawValue, detail, headers: [retryAfter])
     }
 
     /// Returns the problem for a request of which no document could be stored.

@@ -67,7 +67,7 @@ struct KeyListHandler: HTTPHandler {
     }
 
     private func respond(_ call: inout HTTPCall, _ output: inout IOBuffer) {
-        var headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
+        var headers = HTTPHeader.uncachedJSON
         if listing.query.consistency == .one, call.node.topology?.replicas ?? 1 > 1 {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }

@@ -73,18 +73,12 @@ struct KeyListingPage {
     func document(isLast: Bool) -> [UInt8] {
         var body: [UInt8] = []
         JSONWriter.appendLine(to: &body) { json in
-            json.array("keys") { json in
-                for (key, version) in keys {
-                    json.object { json in
-                        json.member("key", orBase64: "key_bytes", key.bytes)
-                        json.member("version", version.description)
-                    }
-                }
+            json.objects("keys", of: keys) { json, entry in
+                json.member("key", orBase64: "key_bytes", entry.key.bytes)
+                json.member("version", entry.version.description)
             }
-            json.array("prefixes") { json in
-                for name in commonPrefixes {
-                    json.object { $0.member("prefix", orBase64: "prefix_bytes", name) }
-                }
+            json.objects("prefixes", of: commonPrefixes) { json, name in
+                json.member("prefix", orBase64: "prefix_bytes", name)
             }
             json.member("cursor", isLast ? nil : position?.cursor)
         }

@@ -42,9 +42,7 @@ struct KeyRequest {
     }
 
     func notFound(_ headers: [HTTPHeader]) -> HTTPProblem {
-        var problem = HTTPProblem.notFound("the key does not exist")
-        problem.headers = headers
-        return problem
+        .notFound("the key does not exist", headers: headers)
     }
 
     func preconditionFailed(_ detail: String, _ headers: [HTTPHeader]) -> HTTPProblem {

@@ -72,9 +72,7 @@ struct HTTPMCPHandler: HTTPHandler {
             do {
                 call.submit(try Self.authorized(request, &call))
             } catch {
-                let failure = GrepvineError.notApplied(
-                    GrepvineError.Code(rawValue: error.code), error.detail)
-                deliver(.failure(failure), call.lastNumber, &call, &output)
+                deliver(.failure(error.failure), call.lastNumber, &call, &output)
             }
         case .reply(let reply):
             if let tool, let outcome = tool.outcome {
@@ -107,7 +105,6 @@ struct HTTPMCPHandler: HTTPHandler {
 
     private static func respond(_ reply: MCPReply, _ call: inout HTTPCall, _ output: inout IOBuffer)
     {
-        let headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
-        call.respond(reply.status, headers: headers, body: reply.line, &output)
+        call.respond(reply.status, headers: HTTPHeader.uncachedJSON, body: reply.line, &output)
     }
 }

@@ -15,18 +15,17 @@ struct MCPParameter: Sendable {
     let name: String
     let kind: Kind
     let description: String
-    let isRequired: Bool
+    private(set) var isRequired = false
 
     /// Declares a string argument.
     init(_ name: String, isRequired: Bool = false, _ description: String) {
-        (self.name, kind, self.description, self.isRequired) = (
-            name, .text, description, isRequired
-        )
+        self.init(name, .text, description)
+        self.isRequired = isRequired
     }
 
     /// Declares an optional argument of another kind.
     init(_ name: String, _ kind: Kind, _ description: String) {
-        (self.name, self.kind, self.description, isRequired) = (name, kind, description, false)
+        (self.name, self.kind, self.description) = (name, kind, description)
     }
 
     static let key = MCPParameter("key", isRequired: true, "The key of the document.")
@@ -170,8 +169,4 @@ struct MCPArguments {
         }
         return version
     }
-}
-
-extension OpenAPISchema {
-    func described(_ text: String) -> OpenAPISchema { with("description", .text(text)) }
 }

@@ -18,11 +18,10 @@ extension HTTPRoute {
     private static func consoleRoute(
         _ path: String, _ name: String, handler: @escaping @Sendable (HTTPCall) -> ConsoleHandler
     ) -> HTTPRoute {
-        var route = HTTPRoute(
+        HTTPRoute(
             method: "GET", path: path, name: name, summary: "Get the web console",
-            permission: .open, checksQuery: false, responses: [], handler: { handler($0) })
-        route.isInOpenAPI = false
-        return route
+            permission: .open, checksQuery: false, isInOpenAPI: false, responses: [],
+            handler: { handler($0) })
     }
 }
 

@@ -68,9 +68,8 @@ private struct StatisticsHandler: HTTPHandler {
         guard case .statistics(let statistics) = response else {
             throw HTTPProblem(unexpected: response)
         }
-        let headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
         let prefix = try call.keyPrefix()
         let json = isTop ? TopKeys(statistics, prefix: prefix).json : statistics.json
-        call.respond(200, headers: headers, body: Array(json.utf8), &output)
+        call.respond(200, headers: HTTPHeader.uncachedJSON, body: Array(json.utf8), &output)
     }
 }
