@@ -57,7 +57,9 @@ extension GrepCoordinator {
         var (query, start) = (query, GrepPosition?.none)
         do throws(GrepvineError) {
             try query.checkLimits()
-            try checkConcurrency(query.restriction)
+            try query.restriction?.checkConcurrency(
+                of: "concurrent greps", among: streams.values.map(\.query.restriction),
+                note: "; nothing was searched")
             // Whether a required version is met would reveal the version of a key out of scope.
             if let scope = query.scope { query.atLeast.removeAll { !scope.contains($0.key.bytes) } }
             start = try query.resolve(at: context.now.wall, cluster: topology.clusterID)
@@ -117,17 +119,6 @@ extension GrepCoordinator {
         stream.fanOut.start(partitions, ranking(cost: stream.cost, context, replica))
         openSearches(of: stream, after: nil, context)
         scheduleTimer(stream, context)
-    }
-
-    /// Throws if this node already coordinates as many greps for the user as the user may have.
-    private func checkConcurrency(_ restriction: GrepRestriction?) throws(GrepvineError) {
-        guard let restriction, let limit = restriction.maxConcurrent,
-            streams.values.count(where: { $0.query.restriction?.user == restriction.user }) >= limit
-        else { return }
-        throw GrepvineError.notApplied(
-            .rateLimited,
-            "too many concurrent greps of user \(restriction.user) on this node, the limit is"
-                + " \(limit); nothing was searched")
     }
 
     private func stream(_ id: GrepStreamID, of session: UInt64) -> CoordinatedGrep? {

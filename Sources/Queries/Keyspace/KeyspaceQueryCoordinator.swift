@@ -12,10 +12,11 @@ package struct KeyspaceQueryCoordinator {
 
     package init() {}
 
-    package var pendingCount: Int { count { _ in true } }
+    package var pendingCount: Int { pendingQueries.count }
 
-    private func count(where isCounted: (KeyspaceQuery) -> Bool) -> Int {
-        Set(steps.values.filter { isCounted($0.query) }.map { ObjectIdentifier($0.query) }).count
+    private var pendingQueries: [KeyspaceQuery] {
+        var seen: Set<ObjectIdentifier> = []
+        return steps.values.map { $0.query }.filter { seen.insert(ObjectIdentifier($0)).inserted }
     }
 }
 
@@ -448,8 +449,8 @@ extension KeyspaceQueryCoordinator {
         _ query: StatisticsQuery, _ request: RequestID, deadline: Duration?,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if let failure = refusal(of: query) {
-            return context.reply(.failure(failure), to: request)
+        do { try checkLimits(of: query) } catch {
+            return context.reply(.failure(error), to: request)
         }
         // An incomplete result must reach the client before its own timeout.
         let timeout = min(deadline.map { $0 * 0.9 } ?? context.timeouts.grep, .seconds(600))
@@ -462,23 +463,12 @@ extension KeyspaceQueryCoordinator {
         start(pending, on: query.includesSizes ? Partition.all : [], context, replica)
     }
 
-    private func refusal(of query: StatisticsQuery) -> GrepvineError? {
-        if let restriction = query.restriction, let limit = restriction.maxConcurrent,
-            count(where: { $0.statistics?.restriction?.user == restriction.user })
-                >= limit
-        {
-            return GrepvineError.notApplied(
-                .rateLimited,
-                "too many concurrent requests for statistics of user \(restriction.user) on this"
-                    + " node, the limit is \(limit)")
-        }
-        guard count(where: { $0.statistics != nil }) >= Self.maxConcurrentStatistics else {
-            return nil
-        }
-        return GrepvineError.notApplied(
-            .overloaded,
-            "too many concurrent requests for statistics on this node, the limit is"
-                + " \(Self.maxConcurrentStatistics)")
+    private func checkLimits(of query: StatisticsQuery) throws(GrepvineError) {
+        let running = pendingQueries.compactMap(\.statistics).map(\.restriction)
+        let (kind, limit) = ("concurrent requests for statistics", Self.maxConcurrentStatistics)
+        try query.restriction?.checkConcurrency(of: kind, among: running)
+        guard running.count >= limit else { return }
+        throw .notApplied(.overloaded, "too many \(kind) on this node, the limit is \(limit)")
     }
 
     /// Abandons the requests for statistics of a closed connection.

@@ -227,14 +227,8 @@ package struct FeedCoordinator {
     private func checkLimits(_ restriction: GrepRestriction?, _ context: NodeContext)
         throws(GrepvineError)
     {
-        if let restriction, let limit = restriction.maxConcurrent,
-            slots.count(where: { $0?.query.restriction?.user == restriction.user }) >= limit
-        {
-            throw GrepvineError.notApplied(
-                .rateLimited,
-                "too many streams of changes of user \(restriction.user) on this node, the limit"
-                    + " is \(limit)")
-        }
+        try restriction?.checkConcurrency(
+            of: "streams of changes", among: slots.map { $0?.query.restriction })
         let limit = min(context.limits.maxChangeStreams, FeedSlot.count)
         guard count >= limit else { return }
         context.metrics.overloaded += 1
