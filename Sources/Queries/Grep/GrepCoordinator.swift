@@ -188,10 +188,19 @@ extension GrepCoordinator {
             "a partition is neither searched on enough owners nor reported")
     }
 
+    /// Returns the last batch. Its summary has the nodes' names and the cursor for the next page.
     private mutating func finalResponse(
         of stream: CoordinatedGrep, _ hits: HitList, _ context: NodeContext
     ) -> Response {
-        let summary = summary(of: stream, context)
+        var summary = stream.finalSummary()
+        if summary.limitReached || summary.deadlinePassed,
+            let position = stream.position ?? stream.start
+        {
+            summary.cursor = cursor(at: position, of: stream.query, context)
+        }
+        for index in summary.nodeStats.indices {
+            summary.nodeStats[index].name = context.name(of: summary.nodeStats[index].node)
+        }
         for reason in summary.reasons { context.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
         guard stream.wasRejected else {
             context.metrics.grep.durations.record(context.now.instant - stream.startedAt)
@@ -203,23 +212,6 @@ extension GrepCoordinator {
                 .overloaded,
                 "all replicas have reached their limit of concurrent searches"
                     + " (grep-max-concurrent); nothing was searched"))
-    }
-
-    /// The final summary, with the names of the participating nodes and the cursor for the next
-    /// page.
-    private func summary(of stream: CoordinatedGrep, _ context: NodeContext)
-        -> GrepSummary
-    {
-        var summary = stream.finalSummary()
-        if summary.limitReached || summary.deadlinePassed,
-            let position = stream.position ?? stream.start
-        {
-            summary.cursor = cursor(at: position, of: stream.query, context)
-        }
-        for index in summary.nodeStats.indices {
-            summary.nodeStats[index].name = context.name(of: summary.nodeStats[index].node)
-        }
-        return summary
     }
 
     /// Returns the cursor that resumes the query after `position`; nil if this node has no
@@ -637,10 +629,8 @@ extension GrepCoordinator {
         while !stream.window.isReady {
             if let confirmation = stream.confirmation {
                 guard collect(confirmation, for: stream, context) else { return }
-            } else {
-                guard stream.window.isEmpty, fillWindow(of: stream, context, replica) else {
-                    return
-                }
+            } else if !stream.window.isEmpty || !fillWindow(of: stream, context, replica) {
+                return
             }
         }
     }
@@ -866,12 +856,9 @@ extension GrepCoordinator {
         else { return }
         localSearches[id]?.isBatchRequested = true
         let next = NodeEffect.searchNext(id.number, allowance: message.allowance)
-        if let report = localSearches[id]?.prefetched.take() {
-            if !report.state.isFinal { context.perform(next) }
-            deliver(report, context)
-        } else {
-            context.perform(next)
-        }
+        let report = localSearches[id]?.prefetched.take()
+        if report?.state.isFinal != true { context.perform(next) }
+        if let report { deliver(report, context) }
     }
 
     package mutating func handleGrepCancel(

@@ -8,14 +8,11 @@ package struct SegmentIndexer {
     package var isBuilding = false
 
     package init() {}
-}
 
-extension SegmentIndexer {
     /// Starts indexing the next segment that has been unchanged for long enough. Called
     /// periodically.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
-        guard context.configuration.indexesForGrep else { return }
-        indexNext(context, replica)
+        if context.configuration.indexesForGrep { indexNext(context, replica) }
     }
 
     private mutating func indexNext(_ context: NodeContext, _ replica: LocalReplica) {

@@ -243,11 +243,10 @@ extension KeyspaceQueryCoordinator {
     }
 
     private func isInScope(
-        _ partition: Partition, of scanRequest: KeyPage.Request, _ context: NodeContext,
+        _ partition: Partition, of scan: KeyPage.Request, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        if scanRequest.coversAllMasters { return true }
-        return isInScope(partition, orMoved: scanRequest.coversMoved, context, replica)
+        scan.coversAllMasters || isInScope(partition, orMoved: scan.coversMoved, context, replica)
     }
 
     /// Notes the changing partitions of which this node is the master. Must be called before the
@@ -488,8 +487,7 @@ extension KeyspaceQueryCoordinator {
         _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let result = serve(message, epoch: epoch, context, replica)
-        _ = context.send(result, id, to: peer)
+        _ = context.send(serve(message, epoch: epoch, context, replica), id, to: peer)
     }
 
     /// Returns the result of a query, or `rejected` if this node cannot serve all its partitions.

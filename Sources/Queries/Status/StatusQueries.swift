@@ -23,7 +23,7 @@ package struct StatusQueries {
         }
         let id = context.nextID()
         guard context.send(StatusQueryMessage(report: report), id, to: member) else {
-            return context.reply(Self.disconnected(context.configuration.name), to: request)
+            return context.reply(Self.disconnected(context), to: request)
         }
         pending[id] = (request, member)
         context.timers.add(.statusQuery(StatusQueryID(id)), due: context.now.instant + Self.timeout)
@@ -32,19 +32,17 @@ package struct StatusQueries {
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
     {
         for id in pending.keys.sorted() where pending[id]?.member == peer {
-            finish(id, Self.disconnected(context.configuration.name), context)
+            finish(id, Self.disconnected(context), context)
         }
     }
 
-    private static func disconnected(_ node: String) -> Response {
-        .failure(GrepvineError.notApplied(.unavailable, "\(node) has no connection to it"))
+    private static func disconnected(_ context: NodeContext) -> Response {
+        .failure(.notApplied(.unavailable, "\(context.configuration.name) has no connection to it"))
     }
 
     package mutating func handleTimeout(_ id: StatusQueryID, _ context: NodeContext) {
         finish(
-            id.number,
-            .failure(GrepvineError.notApplied(.timedOut, "no reply within \(Self.timeout)")),
-            context)
+            id.number, .failure(.notApplied(.timedOut, "no reply within \(Self.timeout)")), context)
     }
 
     package mutating func finish(

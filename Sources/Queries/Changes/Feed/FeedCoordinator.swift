@@ -168,7 +168,7 @@ package struct FeedCoordinator {
         for stream in streams where self.stream(stream.id, of: stream.session) != nil {
             (stream.isScheduled, stream.fairShare) = (false, context.budget.limit / count)
             if stream.step(context, replica) {
-                takeActions(of: stream)
+                actions += exchange(&stream.actions, with: [])
             } else {
                 close(stream, context)
             }
@@ -192,15 +192,10 @@ package struct FeedCoordinator {
         stream(id).flatMap { $0.session == session ? $0 : nil }
     }
 
-    private mutating func takeActions(of stream: ChangeStream) {
-        actions += stream.actions
-        stream.actions = []
-    }
-
     private mutating func close(_ stream: ChangeStream, _ context: NodeContext) {
         stream.actions = []
         stream.close(context)
-        takeActions(of: stream)
+        actions += exchange(&stream.actions, with: [])
         (slots[stream.slot.index], hasWork) = (nil, true)
         count -= 1
     }

@@ -284,15 +284,14 @@ extension FollowerScheduler {
     }
 
     private func entries(of outcome: ChangeMatchOutcome) -> [Entry] {
-        func entry(_ content: Entry.Content, at offset: UInt64) -> Entry {
-            Entry(next: offset + 1, content: content)
-        }
         var found: [Entry] = []
         for (number, offset) in outcome.positions.enumerated() {
-            found.append(entry(.hit(PackedHit(number, of: outcome.hits)), at: offset))
+            found.append(
+                Entry(next: offset + 1, content: .hit(PackedHit(number, of: outcome.hits))))
         }
         for notice in outcome.unsearched {
-            found.append(entry(.unsearched(notice.key, notice.version), at: notice.position))
+            let content = Entry.Content.unsearched(notice.key, notice.version)
+            found.append(Entry(next: notice.position + 1, content: content))
         }
         return found
     }

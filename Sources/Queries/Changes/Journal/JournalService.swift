@@ -95,8 +95,9 @@ package struct JournalService {
         close(where: { !$0.hasCredit && $0.lastActivity <= limit }, context)
         context.budget.hold(followers.bufferedBytes, for: MemoryHolder(.feeds, session: 0))
         guard !subscriptions.isEmpty else {
-            if context.now.instant >= activeUntil { deactivate(context, replica) }
-            return
+            guard context.now.instant >= activeUntil else { return }
+            (journal, replica.keyChanges.journal) = (nil, nil)
+            return context.log(.info, "journal-stopped")
         }
         renewActivation(context, replica)
         followers.requestProgress()
@@ -152,11 +153,6 @@ extension JournalService {
         guard context.now.instant >= nextAnnouncement else { return }
         nextAnnouncement = context.now.instant + min(retention / 4, .seconds(10))
         for peer in context.peers.all.map(\.id) { linkUp(peer, context, replica) }
-    }
-
-    private mutating func deactivate(_ context: NodeContext, _ replica: LocalReplica) {
-        (journal, replica.keyChanges.journal) = (nil, nil)
-        context.log(.info, "journal-stopped")
     }
 }
 
