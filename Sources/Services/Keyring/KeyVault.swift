@@ -105,19 +105,15 @@ extension KeyVault {
     }
 
     private func decryptChange(in envelope: [UInt8]) -> KeyringChange? {
-        guard let order = decrypt(envelope, .change).flatMap(KeyringChangePayload.init) else {
-            return nil
-        }
-        if let key = order.addedKey { stage([key]) }
-        return order.change
+        let order = decrypt(envelope, .change).flatMap(KeyringChangePayload.init)
+        if let key = order?.addedKey { stage([key]) }
+        return order?.change
     }
 
     private func ring(in envelope: [UInt8]) -> KeyringMetadata? {
-        guard let content = decrypt(envelope, .ring).flatMap(KeyringMaterial.init) else {
-            return nil
-        }
-        stage(content.keys)
-        return content.ring
+        let content = decrypt(envelope, .ring).flatMap(KeyringMaterial.init)
+        if let content { stage(content.keys) }
+        return content?.ring
     }
 
     private func decrypt(

@@ -5,17 +5,6 @@ import GrepvineTransport
 /// Keeps the gossip keyring in sync across the cluster, and serves operators' requests to list or
 /// change it.
 package struct KeyringSync {
-    /// The keyring state that a peer last reported.
-    enum PeerKeyring {
-        case ring(KeyringMetadata)
-        case keyless
-
-        var ring: KeyringMetadata? {
-            if case .ring(let ring) = self { return ring }
-            return nil
-        }
-    }
-
     /// An operator's list or change request that is waiting for replies from peers.
     struct PendingRequest {
         let request: RequestID
@@ -23,7 +12,7 @@ package struct KeyringSync {
         /// remains to be sent.
         var change: KeyringChange?
         /// Peers that have not replied yet.
-        var waiting: [NodeID]
+        var waiting: [NodeID] = []
     }
 
     /// Maximum number of concurrent operator requests; further ones are rejected (rule W6).
@@ -32,7 +21,7 @@ package struct KeyringSync {
     package var ring: KeyringMetadata?
     /// The last reported state of each peer. Never iterated, so its order cannot affect
     /// determinism.
-    var peerKeyrings: [NodeID: PeerKeyring] = [:]
+    var peerKeyrings: [NodeID: KeyringStateMessage] = [:]
     var queries: [UInt64: PendingRequest] = [:]
 
     package init() {}
@@ -56,7 +45,7 @@ extension KeyringSync {
             return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: id)
         }
         switch request {
-        case .list: pollPeers(PendingRequest(request: id, waiting: []), context)
+        case .list: pollPeers(PendingRequest(request: id), context)
         case .change(let envelope): context.perform(.keyring(.decryptChange(envelope, id)))
         }
     }
@@ -65,7 +54,7 @@ extension KeyringSync {
         switch event {
         case .changeDecrypted(nil, let id): context.reply(.failure(Self.unauthorized), to: id)
         case .changeDecrypted(let change?, let id):
-            pollPeers(PendingRequest(request: id, change: change, waiting: []), context)
+            pollPeers(PendingRequest(request: id, change: change), context)
         case .offerDecrypted(let ring, let peer, let request):
             handleOffer(ring, from: peer, request, context)
         case .offerEncrypted(let envelope, let peer, let request):
@@ -80,9 +69,7 @@ extension KeyringSync {
         let id = context.nextID()
         let message = KeyringStateMessage(ring: ring, wantsReply: true)
         for peer in context.peers.all where peer.isReachable {
-            if context.send(message, id, to: peer.id) {
-                query.waiting.append(peer.id)
-            }
+            if context.send(message, id, to: peer.id) { query.waiting.append(peer.id) }
         }
         wait(for: query, id, context)
     }
@@ -121,7 +108,7 @@ extension KeyringSync {
     private mutating func offerToAll(
         _ ring: KeyringMetadata, _ request: RequestID, _ context: NodeContext
     ) {
-        var query = PendingRequest(request: request, waiting: [])
+        var query = PendingRequest(request: request)
         let id = context.nextID()
         for peer in context.peers.all where peer.isReachable && peerKeyrings[peer.id]?.ring != ring
         {
@@ -161,7 +148,7 @@ extension KeyringSync {
         _ ring: KeyringMetadata?, from peer: NodeID, _ request: UInt64, _ context: NodeContext
     ) {
         if let ring, let mine = self.ring, ring.version > mine.version {
-            peerKeyrings[peer] = .ring(ring)
+            peerKeyrings[peer] = KeyringStateMessage(ring: ring)
             install(ring, cause: "received", context)
         }
         let state = KeyringStateMessage(ring: self.ring, isFinal: true)
@@ -173,11 +160,8 @@ extension KeyringSync {
         _ envelope: RawSpan, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext
     ) {
-        context.perform(
-            .keyring(
-                .decryptOffer(
-                    [UInt8](copying: envelope.extracting(first: 1024)), from: peer, request: request
-                )))
+        let bytes = [UInt8](copying: envelope.extracting(first: 1024))
+        context.perform(.keyring(.decryptOffer(bytes, from: peer, request: request)))
     }
 
     /// Records a peer's keyring state, and starts an exchange if either side has a newer keyring.
@@ -186,7 +170,7 @@ extension KeyringSync {
         _ context: NodeContext
     ) {
         guard context.peers.position(of: peer) != nil else { return }
-        peerKeyrings[peer] = message.ring.map { .ring($0) } ?? .keyless
+        peerKeyrings[peer] = message
         let isNewer = message.ring.map { $0.version > ring?.version ?? $0.version } ?? false
         if message.wantsReply || isNewer && !message.isFinal {
             let state = KeyringStateMessage(ring: ring, isFinal: message.wantsReply && !isNewer)
@@ -253,40 +237,29 @@ extension KeyringSync {
     private func report(_ ring: KeyringMetadata, _ context: NodeContext) -> KeyringReport {
         let own = KeyringReport.NodeStatus(
             id: context.id, name: context.configuration.name, state: .current, ring: ring)
-        return KeyringReport(
-            ring: ring,
-            nodes: [own]
-                + context.peers.all.map { peer in
-                    let reported = self.peerKeyrings[peer.id]
-                    return KeyringReport.NodeStatus(
-                        id: peer.id, name: peer.name, state: syncState(of: peer, ring),
-                        ring: reported?.ring)
-                })
+        let peers = context.peers.all.map { peer in
+            KeyringReport.NodeStatus(
+                id: peer.id, name: peer.name, state: syncState(of: peer, ring),
+                ring: peerKeyrings[peer.id]?.ring)
+        }
+        return KeyringReport(ring: ring, nodes: [own] + peers)
     }
 
     private func syncState(of peer: PeerState, _ ring: KeyringMetadata) -> KeyringReport.SyncState {
         guard peer.isReachable else { return .unreachable }
-        switch peerKeyrings[peer.id] {
-        case nil: return .silent
-        case .keyless: return .keyless
-        case .ring(let theirs):
-            if theirs == ring { return .current }
-            return ring.sharedKey(with: theirs.keys) == nil ? .locked : .behind
-        }
+        guard let reported = peerKeyrings[peer.id] else { return .silent }
+        guard let theirs = reported.ring else { return .keyless }
+        if theirs == ring { return .current }
+        return ring.sharedKey(with: theirs.keys) == nil ? .locked : .behind
     }
 
-    private static var keyless: GrepvineError {
-        GrepvineError.notApplied(
-            .badRequest,
-            "this node has no gossip key; start it with --gossip-key-file FILE")
-    }
+    private static let keyless = GrepvineError.notApplied(
+        .badRequest, "this node has no gossip key; start it with --gossip-key-file FILE")
 
-    private static var unauthorized: GrepvineError {
-        GrepvineError.notApplied(
-            .unauthorized,
-            "the keyring change is encrypted with an unknown key or for another cluster;"
-                + " nothing was changed")
-    }
+    private static let unauthorized = GrepvineError.notApplied(
+        .unauthorized,
+        "the keyring change is encrypted with an unknown key or for another cluster;"
+            + " nothing was changed")
 
     private static func failure(_ error: KeyringChangeError) -> GrepvineError {
         switch error {
