@@ -186,11 +186,7 @@ package struct Rebalancer {
             isRemovalPossible: isPossible
                 || context.configuration.plantedBugs.contains(.countedIsolation),
             at: context.now.instant, maxInterval: context.timeouts.operation)
-        expireChanges(context)
-    }
-
-    /// Fails the changes on which the council has not decided in time.
-    private mutating func expireChanges(_ context: NodeContext) {
+        // Fail the changes on which the council has not decided in time.
         while let first = changes.first, first.deadline <= context.now.instant {
             let reason = "timed out waiting for the council to decide on the next topology"
             let failure =
@@ -258,7 +254,8 @@ package struct Rebalancer {
         // Nodes that start together join in one plan.
         let settling = max(.seconds(1), context.configuration.gossip.probeInterval * 2)
         var changes: [TopologyChange] = []
-        if let delay = settings.autoRemoveAfter.duration(isDisposable: view.isDisposable) {
+        let removalDelay = settings.autoRemoveAfter.duration(isDisposable: view.isDisposable)
+        if let delay = removalDelay {
             let overdue =
                 autoRemoval.hasRun(for: delay) ? view.removableMembers(downFor: delay) : []
             awaitsLeases = !overdue.isEmpty && view.membersDelayingLeave.isEmpty
@@ -281,10 +278,7 @@ package struct Rebalancer {
                 for member in view.topology.members
                 where next != nil && next?.member(member.id) == nil {
                     invariant(
-                        view.downFor[member.id] != nil
-                            && settings.autoRemoveAfter.duration(isDisposable: view.isDisposable)
-                                != nil,
-                        rule: "P2",
+                        view.downFor[member.id] != nil && removalDelay != nil, rule: "P2",
                         "\(member.name) is removed, although it is live or automatic removal is off"
                     )
                 }
@@ -313,8 +307,7 @@ package struct Rebalancer {
         guard !view.expectsLargerStep || age >= Self.maxBatchDelay else { return nil }
         let overdue = adoptions.last { now - $0.at > context.timeouts.operation * 4 }
         let step = view.nextStep(overdueEpoch: overdue?.epoch ?? 0)
-        guard !step.isEmpty else { return nil }
-        return step.applied(to: topology)
+        return step.isEmpty ? nil : step.applied(to: topology)
     }
 }
 
@@ -336,35 +329,28 @@ extension Rebalancer {
         after change: TopologyChange?, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Response? {
-        do throws(GrepvineError) {
-            guard let view = try currentView(context, replica) else { return nil }
+        respond(context, replica) { (view) throws(GrepvineError) -> Response in
             if let change { return .topologyReport(try view.report(after: change)) }
             var report = view.report(autoJoin: context.configuration.rebalance.autoJoin)
             report.waiting += bystanders(view, context)
             return .topologyReport(report)
-        } catch {
-            return .failure(error)
         }
     }
 
     package func stopCheck(
         of names: [String], _ context: NodeContext, _ replica: LocalReplica
     ) -> Response? {
-        do throws(GrepvineError) {
-            guard let view = try currentView(context, replica) else { return nil }
-            return .stopCheck(reasons: try view.reasonsNotToStop(names))
-        } catch {
-            return .failure(error)
+        respond(context, replica) { (view) throws(GrepvineError) -> Response in
+            .stopCheck(reasons: try view.reasonsNotToStop(names))
         }
     }
 
-    private func currentView(_ context: NodeContext, _ replica: LocalReplica)
-        throws(GrepvineError) -> ClusterView?
-    {
+    private func respond(
+        _ context: NodeContext, _ replica: LocalReplica,
+        with answer: (ClusterView) throws(GrepvineError) -> Response
+    ) -> Response? {
         guard var view = view(context) else { return nil }
-        guard !hasLeft else {
-            throw GrepvineError.notApplied(.notReady, "this node has left the cluster")
-        }
+        if hasLeft { return .failure(.notApplied(.notReady, "this node has left the cluster")) }
         // A peer's own report shows a restart sooner than gossip does.
         for peer in context.peers.all where view.reachable.contains(peer.id) {
             if !peer.isReportCurrent || peer.report?.isInSync != true {
@@ -372,7 +358,7 @@ extension Rebalancer {
             }
         }
         if !replica.isInSync { view.recovering.insert(context.id) }
-        return view
+        do { return try answer(view) } catch { return .failure(error) }
     }
 
     /// The live nodes that belong to no cluster, and have not asked to join this one.
