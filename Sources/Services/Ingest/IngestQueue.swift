@@ -203,7 +203,13 @@ package struct IngestQueue {
     /// Replies to the batches that are finished.
     package mutating func endSlice(_ context: NodeContext) {
         count(context.replies.components.take(for: .ingest))
-        for run in takeFinished() { finish(run, context) }
+        let finished = batches.filter(\.isFinished)
+        guard !finished.isEmpty else { return }
+        batches.removeAll(where: \.isFinished)
+        for run in finished {
+            bytes -= run.batch.documents.size
+            finish(run, context)
+        }
     }
 
     /// Counts the replies to writes.
@@ -236,26 +242,16 @@ package struct IngestQueue {
         }
     }
 
-    /// Removes and returns the batches that have nothing to start and no write in flight.
-    private mutating func takeFinished() -> [RunningIngest] {
-        let finished = batches.filter(\.isFinished)
-        guard !finished.isEmpty else { return [] }
-        batches.removeAll(where: \.isFinished)
-        for run in finished { bytes -= run.batch.documents.size }
-        return finished
-    }
-
     /// Starts no further documents for a connection that has closed.
     package mutating func sessionClosed(
         _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        fail(with: Self.ingestCancelled) { $0.request.session == session }
+        let failure = GrepvineError.notApplied(.cancelled, "the connection was closed")
+        fail(with: failure) { $0.request.session == session }
     }
 
     private static let ingestTimeout = GrepvineError.notApplied(
         .timedOut, "timed out waiting for earlier writes")
-    private static let ingestCancelled = GrepvineError.notApplied(
-        .cancelled, "the connection was closed")
 
     private mutating func finish(_ run: RunningIngest, _ context: NodeContext) {
         context.metrics.ingest.finishBatch(startedAt: run.startedAt, now: context.now.instant)

@@ -464,7 +464,10 @@ extension JobCoordinator {
         let deadline = deadline ?? context.now.instant + context.timeouts.operation
         issue(.systemRecord(.read(name: name))) { response, jobs, context in
             do throws(GrepvineError) {
-                let entry = try response.recordEntry()
+                if case .failure(let failure) = response { throw failure }
+                guard case .entry(let entry) = response else {
+                    preconditionFailure("a read of a system record returned \(response)")
+                }
                 let stored: Record? = try Self.decode(entry, of: name)
                 var record = stored
                 let output = try change(&record, context.now.wall)
@@ -584,16 +587,6 @@ extension JobCoordinator {
             throw GrepvineError.notApplied(.dataLoss, "the system record \(name) cannot be decoded")
         }
         return record
-    }
-}
-
-extension Response {
-    fileprivate func recordEntry() throws(GrepvineError) -> StoredEntry? {
-        switch self {
-        case .entry(let entry): return entry
-        case .failure(let failure): throw failure
-        default: preconditionFailure("a read of a system record returned \(self)")
-        }
     }
 }
 
@@ -827,8 +820,7 @@ extension JobCoordinator {
         case .atomic(.null, _), .atomic(.array([.integer(0)]), _):
             attempt?.counts.skipped += 1
         case .failure(let failure): attempt?.fail(failure)
-        case .atomic(.error(let text, _), _):
-            attempt?.fail(GrepvineError.notApplied(.badRequest, text))
+        case .atomic(.error(let text, _), _): attempt?.fail(.notApplied(.badRequest, text))
         case .atomic(.array(let replies), _):
             guard case .error(let text, _)? = replies.first else { fallthrough }
             attempt?.fail(GrepvineError.notApplied(.badRequest, text))

@@ -97,9 +97,7 @@ package struct PubSub {
 
     /// Patterns take time even if they do not match, and then leave no effects.
     private func mustYield(_ context: NodeContext) -> Bool {
-        if context.hasManyEffects { return true }
-        guard subscriptions.patternCount > 100 else { return false }
-        return context.slice.isOver
+        context.hasManyEffects || subscriptions.patternCount > 100 && context.slice.isOver
     }
 
     private mutating func send(_ message: Publication, _ context: NodeContext) {
@@ -162,8 +160,7 @@ package struct PubSub {
             disconnectSubscribers(after: gap, context)
         }
         let count = deliverLocally(message.payload, on: message.channel, context)
-        var reply = PublishReplyMessage(count: count)
-        reply.hasSubscribers = !subscriptions.isEmpty
+        let reply = PublishReplyMessage(count: count, hasSubscribers: !subscriptions.isEmpty)
         _ = context.send(reply, requestID, to: peer)
     }
 
@@ -468,9 +465,7 @@ extension PubSub {
     }
 
     /// In cluster mode, a notification leaves the node only if a peer in proxy mode has asked.
-    private mutating func notify(
-        _ payload: [UInt8], on channel: [UInt8], _ context: NodeContext
-    ) {
+    private mutating func notify(_ payload: [UInt8], on channel: [UInt8], _ context: NodeContext) {
         let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer(context)
         publish(Publication(channel: channel, payload: payload, isLocal: isLocal), context)
     }
@@ -491,11 +486,8 @@ extension KeyChange.Kind {
 
 extension SubscribersQuery: WireValue {
     package var isValid: Bool {
-        if case .matching(let pattern?) = self {
-            pattern.count <= UInt16.max
-        } else {
-            fitsInMessage
-        }
+        guard case .matching(let pattern?) = self else { return fitsInMessage }
+        return pattern.count <= UInt16.max
     }
 
     /// Whether the query is small enough to be sent to other nodes.

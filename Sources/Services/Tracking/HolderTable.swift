@@ -269,9 +269,7 @@ package struct HolderTable {
     private mutating func send(to node: NodeID, _ context: NodeContext) {
         guard var message = streams[node]?.next, !message.isEmpty else { return }
         message.sequence += 1
-        var next = InvalidateMessage(stream: message.stream)
-        next.sequence = message.sequence
-        streams[node]?.next = next
+        streams[node]?.next = InvalidateMessage(stream: message.stream, sequence: message.sequence)
         streams[node]?.nextSize = 0
         _ = context.send(message, 0, to: node)
     }

@@ -204,12 +204,6 @@ extension KeyTracker {
         clients[id.session]?.reads[id.number] = now
     }
 
-    /// Ends a read and returns when it began; nil if its result must not be tracked.
-    mutating func finishRead(_ id: RequestID, now: Instant) -> Instant? {
-        let start = clients[id.session]?.reads.removeValue(forKey: id.number)
-        return start.flatMap { now - $0 <= Self.maxReadTime ? $0 : nil }
-    }
-
     /// Records that a client caches the result of a QUORUM read. Returns false if the owners could
     /// not confirm it, so that it must not be cached.
     ///
@@ -311,10 +305,7 @@ extension KeyTracker {
         release(key, of: Self.blockedClients)
     }
 
-    mutating func takeWakeUps() -> [WakeUp] {
-        defer { wakeUps = [] }
-        return wakeUps
-    }
+    mutating func takeWakeUps() -> [WakeUp] { exchange(&wakeUps, with: []) }
 }
 
 // Messages from owners.
@@ -510,14 +501,15 @@ extension KeyTracker {
         _ key: GrepvineKey, _ id: RequestID, _ outcome: ReadCoordinator.Outcome,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let start = finishRead(id, now: context.now.instant)
+        // The start is nil if the result must not be tracked.
+        let start = clients[id.session]?.reads.removeValue(forKey: id.number)
+            .flatMap { context.now.instant - $0 <= Self.maxReadTime ? $0 : nil }
         let isRedis = clients[id.session]?.options != nil
         if case .failed(let failure) = outcome {
             context.metrics.readFailures += 1
             // The command for which the key was read may succeed nevertheless.
             if isRedis { invalidate(key, for: id.session) }
-            let response = Response.failure(context.failure(for: failure))
-            return context.reply(response, to: id)
+            return context.reply(.failure(context.failure(for: failure)), to: id)
         }
         let entry = context.entry(from: outcome, of: key, mayBeStale: false, replica)
         let state = KeyState(version: outcome.version ?? .zero, exists: entry != nil)
@@ -538,11 +530,9 @@ extension KeyTracker {
         guard finishWrite(of: key, by: session, outcome, now: context.now.instant) else {
             return false
         }
-        guard clients[session]?.options?.redirect == nil else {
-            invalidate(key, for: session)
-            return false
-        }
-        return true
+        guard clients[session]?.options?.redirect != nil else { return true }
+        invalidate(key, for: session)
+        return false
     }
 
     /// Announces the writes of a transaction, during which its connection makes no others.

@@ -74,9 +74,8 @@ struct OwnerStreams {
         streams = streams.filter { members.contains($0.key) }
         for node in members where Self.isConnected(node, context) {
             if streams[node] == nil {
-                streams[node] = Stream(
-                    next: TrackMessage(stream: context.nextID()), followsGap: followsGap)
-                streams[node]?.next.prefixes = prefixes
+                let first = TrackMessage(stream: context.nextID(), prefixes: prefixes)
+                streams[node] = Stream(next: first, followsGap: followsGap)
             }
             registerPartitions(of: table, with: node, context)
             guard var stream = streams.removeValue(forKey: node) else { continue }
@@ -204,9 +203,7 @@ struct OwnerStreams {
     private mutating func send(to node: NodeID, _ context: NodeContext) {
         guard var message = streams[node]?.next else { return }
         message.sequence += 1
-        var next = TrackMessage(stream: message.stream)
-        next.sequence = message.sequence
-        streams[node]?.next = next
+        streams[node]?.next = TrackMessage(stream: message.stream, sequence: message.sequence)
         streams[node]?.nextSize = 0
         guard !context.send(message, 0, to: node) else { return }
         streams[node] = nil
