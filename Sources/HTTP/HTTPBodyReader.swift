@@ -49,8 +49,7 @@ struct HTTPBodyReader {
             return
         }
         throw HTTPProblem(
-            GrepvineError.notApplied(
-                .tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
+            .notApplied(.tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
     }
 
     /// Returns the next part of the body. The caller must call `advance` before the next call.
@@ -76,8 +75,7 @@ struct HTTPBodyReader {
         guard decodedSize <= limit, !exceeds(limit, encodedSize: encodedSize) else {
             let body = compression == nil ? "body" : "decompressed body"
             throw HTTPProblem(
-                GrepvineError.notApplied(
-                    .tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
+                .notApplied(.tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
         }
         return .bytes(bytes)
     }

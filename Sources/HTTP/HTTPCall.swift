@@ -126,7 +126,7 @@ struct HTTPCall {
         let task = WorkerTask(work)
         let effect = NodeEffect.decode(
             { [weak task] in
-                task?.run() ?? .failure(GrepvineError.notApplied(.cancelled, "the call has ended"))
+                task?.run() ?? .failure(.notApplied(.cancelled, "the call has ended"))
             },
             nextRequestID())
         (workerTask, isDecoding) = (task, true)

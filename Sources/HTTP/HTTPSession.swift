@@ -243,7 +243,7 @@ extension HTTPSession {
                 }
             } else if !node.allowsAnonymousClients {
                 let text = "the Authorization header holds neither a token nor a user and password"
-                throw HTTPProblem(GrepvineError.notApplied(.unauthenticated, text))
+                throw HTTPProblem(.notApplied(.unauthenticated, text))
             }
         }
         guard caller.isAuthenticated else {

@@ -75,7 +75,7 @@ struct DecodedRead: Sendable {
     {
         if reply == CollectionPage.staleRoot {
             guard restarts < Self.maxRestarts else {
-                throw GrepvineError.notApplied(
+                throw .notApplied(
                     .conflict, "the collection changed during each attempt to read it")
             }
             (pages, restarts) = ([], restarts + 1)

@@ -79,6 +79,6 @@ struct KeyListHandler: HTTPHandler {
         let text =
             "\(summary.missingPartitions) of \(Partition.count) partitions could not be listed"
             + " (\(summary.reasonNames.joined(separator: ", "))); repeat the request"
-        return HTTPProblem(GrepvineError.notApplied(.unavailable, text))
+        return HTTPProblem(.notApplied(.unavailable, text))
     }
 }

@@ -31,7 +31,7 @@ struct KeyListing {
     ) throws(GrepvineError) {
         let position = cursor.flatMap(KeyListingPage.Position.init(cursor:))
         guard cursor == nil || position?.name.starts(with: prefix) == true else {
-            throw GrepvineError.notApplied(
+            throw .notApplied(
                 .badCursor, "the cursor is corrupt or belongs to a listing of another prefix")
         }
         query = .listingKeys(withPrefix: prefix)

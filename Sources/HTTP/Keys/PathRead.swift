@@ -17,7 +17,7 @@ struct PathRead: Sendable {
     func evaluate() -> Response {
         guard entry.value.count <= Record.maxValueSize else {
             let message = "a path applies to at most \(Record.maxValueSize) decoded bytes"
-            return .failure(GrepvineError.notApplied(.tooLarge, message))
+            return .failure(.notApplied(.tooLarge, message))
         }
         do throws(SchemaViolation) {
             let values = try path.select(from: entry.value)
@@ -30,7 +30,7 @@ struct PathRead: Sendable {
         } catch {
             return error.kind == .invalidJSON
                 ? .atomic(.error(error.reason), entry.version)
-                : .failure(GrepvineError.notApplied(.tooLarge, error.reason))
+                : .failure(.notApplied(.tooLarge, error.reason))
         }
     }
 

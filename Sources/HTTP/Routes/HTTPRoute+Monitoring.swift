@@ -47,8 +47,7 @@ private enum MonitoringHandler: HTTPHandler {
         // The probe needs no credentials, so a closed node does not name members or problems.
         let isOpen = node.allowsAnonymousClients
         if let reason = node.notReadyReason {
-            throw HTTPProblem(
-                GrepvineError.notApplied(.notReady, isOpen ? reason : "the node is not ready"))
+            throw HTTPProblem(.notApplied(.notReady, isOpen ? reason : "the node is not ready"))
         }
         guard isOpen, let problem = node.problem else { return "ok\n" }
         return "ok, but \(problem)\n"

@@ -74,8 +74,7 @@ extension GrepCoordinator {
             if case .jsonPath(let path) = query.grouping { _ = try JSONExtractor(path) }
             if let field = query.timeField { _ = try JSONExtractor.all(timeField: field) }
         } catch {
-            return context.reply(
-                .failure(GrepvineError.notApplied(.badPattern, error.description)), to: request)
+            return context.reply(.failure(.notApplied(.badPattern, error.description)), to: request)
         }
         guard clientStreamCount < context.limits.maxConcurrentGreps else {
             context.metrics.overloaded += 1
@@ -83,7 +82,7 @@ extension GrepCoordinator {
                 "too many concurrent greps on this node, the limit is"
                 + " \(context.limits.maxConcurrentGreps) (grep-max-concurrent); nothing was"
                 + " searched"
-            return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: request)
+            return context.reply(.failure(.notApplied(.overloaded, text)), to: request)
         }
         context.metrics.grep.greps += 1
         if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
@@ -131,8 +130,7 @@ extension GrepCoordinator {
     ) {
         guard let stream = stream(id, of: request.session) else {
             let text = "grep stream \(id.number) has ended or was not opened on this connection"
-            return context.reply(
-                .failure(GrepvineError.notApplied(.unknownStream, text)), to: request)
+            return context.reply(.failure(.notApplied(.unknownStream, text)), to: request)
         }
         if let replaced = stream.pendingRequest {
             context.reply(.hits(GrepBatch(stream: id.number, hits: [])), to: replaced)
@@ -208,7 +206,7 @@ extension GrepCoordinator {
         }
         context.metrics.overloaded += 1
         return .failure(
-            GrepvineError.notApplied(
+            .notApplied(
                 .overloaded,
                 "all replicas have reached their limit of concurrent searches"
                     + " (grep-max-concurrent); nothing was searched"))

@@ -54,8 +54,7 @@ package struct FlushCoordinator {
         guard coversAllQuorums(reachable, context) else {
             let text =
                 "a majority of replicas is unreachable for some keys; nothing was deleted"
-            return context.reply(
-                .failure(GrepvineError.notApplied(.unavailable, text)), to: request)
+            return context.reply(.failure(.notApplied(.unavailable, text)), to: request)
         }
         let flushID = context.nextID()
         pending[flushID] = PendingFlush(

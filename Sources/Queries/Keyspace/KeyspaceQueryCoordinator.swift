@@ -191,7 +191,7 @@ extension KeyspaceQueryCoordinator {
             let names = waiting.map { $0.isDeferred ? "a topology" : context.name(of: $0.owner) }
             let text =
                 "timed out waiting for \(names.joined(separator: ", ")) to count or list keys"
-            context.reply(.failure(GrepvineError.notApplied(.timedOut, text)), to: request)
+            context.reply(.failure(.notApplied(.timedOut, text)), to: request)
         case .count(let count): context.perform(.keys(KeyspaceQueryResult(count: count), request))
         case .page(let page):
             if let partition = query.fanOut.uncovered.elements.first { page.end(before: partition) }
@@ -206,8 +206,7 @@ extension KeyspaceQueryCoordinator {
     ) {
         guard case .page(let page) = query.work, page.request.isAtQuorum else {
             let text = "partition \(partition) has no reachable replica; try again later"
-            return context.reply(
-                .failure(GrepvineError.notApplied(.unavailable, text)), to: query.request)
+            return context.reply(.failure(.notApplied(.unavailable, text)), to: query.request)
         }
         // An owner declines its whole share if one partition is recovering. After a removal, that
         // can apply to all owners although every partition has a quorum.
@@ -327,8 +326,7 @@ extension KeyspaceQueryCoordinator {
             if number == 0 {
                 context.perform(.keys(KeyspaceQueryResult(), request))
             } else {
-                context.reply(
-                    .failure(GrepvineError.notApplied(.badCursor, "invalid cursor")), to: request)
+                context.reply(.failure(.notApplied(.badCursor, "invalid cursor")), to: request)
             }
             return nil
         }
@@ -339,7 +337,7 @@ extension KeyspaceQueryCoordinator {
             let text =
                 "cursor \(number) was issued by another node; in cluster mode, continue the"
                 + " scan on that node or restart it with cursor 0"
-            context.reply(.failure(GrepvineError.notApplied(.badCursor, text)), to: request)
+            context.reply(.failure(.notApplied(.badCursor, text)), to: request)
             return nil
         }
         return KeyPage(scan, from: start)

@@ -19,7 +19,7 @@ package struct StatusQueries {
         _ member: NodeID, for report: Report, _ request: RequestID, _ context: NodeContext
     ) throws(GrepvineError) {
         guard pending.count < Self.maxPending else {
-            throw GrepvineError.notApplied(.overloaded, "too many status requests are in progress")
+            throw .notApplied(.overloaded, "too many status requests are in progress")
         }
         let id = context.nextID()
         guard context.send(StatusQueryMessage(report: report), id, to: member) else {

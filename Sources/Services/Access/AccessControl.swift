@@ -345,7 +345,7 @@ extension AccessControl {
         case .deleteUsers(let names):
             for name in names { try Self.validate(userName: name) }
             guard !names.contains(Account.defaultName) else {
-                throw GrepvineError.notApplied(.badRequest, "The 'default' user cannot be removed")
+                throw .notApplied(.badRequest, "The 'default' user cannot be removed")
             }
             let known = Set(names).filter { table.entries[$0] != nil }.sorted()
             (pending.change.action, pending.report.changedCount) = (.delete(names), known.count)

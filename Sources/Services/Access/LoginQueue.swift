@@ -59,8 +59,7 @@ struct LoginQueue {
         else {
             context.metrics.access.failedLogins += 1
             return .refused(
-                GrepvineError.notApplied(
-                    .rateLimited, "too many logins are in progress; retry later"))
+                .notApplied(.rateLimited, "too many logins are in progress; retry later"))
         }
         var attempt = Attempt(source: source, digest: digest, address: address, waiters: [request])
         if let match = account?.passwords.first(where: { verified[$0] == digest }) {

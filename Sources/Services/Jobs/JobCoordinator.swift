@@ -365,7 +365,7 @@ extension JobCoordinator {
         }
         if let cutoff = work.cutoff {
             guard cutoff <= latestPossibleTimestamp(context) else {
-                throw GrepvineError.notApplied(
+                throw .notApplied(
                     .badRequest, "the job's cutoff is in the future; nothing was started")
             }
             return resume(specification, &self, context)
@@ -397,16 +397,16 @@ extension JobCoordinator {
         throws(GrepvineError)
     {
         if let problem = specification.problem(id: id, restarts: restarts) {
-            throw GrepvineError.notApplied(.badRequest, problem + "; nothing was started")
+            throw .notApplied(.badRequest, problem + "; nothing was started")
         }
         guard case .grep(let work) = specification else { return }
         if let problem = work.patternProblem {
-            throw GrepvineError.notApplied(.badPattern, problem + "; nothing was started")
+            throw .notApplied(.badPattern, problem + "; nothing was started")
         }
         do throws(PatternError) {
             _ = try LineMatcher(work.query)
         } catch {
-            throw GrepvineError.notApplied(.badPattern, error.description)
+            throw .notApplied(.badPattern, error.description)
         }
     }
 }
@@ -414,8 +414,7 @@ extension JobCoordinator {
 extension Job {
     fileprivate func requireImport() throws(GrepvineError) {
         guard specification.runsOnNodes else { return }
-        throw GrepvineError.notApplied(
-            .badRequest, "only the nodes work on job \(id); nothing was changed")
+        throw .notApplied(.badRequest, "only the nodes work on job \(id); nothing was changed")
     }
 }
 
@@ -584,7 +583,7 @@ extension JobCoordinator {
     {
         guard let entry else { return nil }
         guard let record = entry.value.withUnsafeBytes({ try? Record(decoding: $0) }) else {
-            throw GrepvineError.notApplied(.dataLoss, "the system record \(name) cannot be decoded")
+            throw .notApplied(.dataLoss, "the system record \(name) cannot be decoded")
         }
         return record
     }
@@ -761,7 +760,7 @@ extension JobCoordinator {
             !accounts.authorizes(attempt.owner, to: attempt.work.action, at: context.now.wall)
         {
             let text = "\(attempt.owner.name) has lost rights with which the job was created"
-            attempt.fail(GrepvineError.notApplied(.permissionDenied, text))
+            attempt.fail(.notApplied(.permissionDenied, text))
             attempt.end(with: .fail)
         }
         if context.now.instant - attempt.renewedAt >= Job.leaseDuration {
@@ -823,10 +822,9 @@ extension JobCoordinator {
         case .atomic(.error(let text, _), _): attempt?.fail(.notApplied(.badRequest, text))
         case .atomic(.array(let replies), _):
             guard case .error(let text, _)? = replies.first else { fallthrough }
-            attempt?.fail(GrepvineError.notApplied(.badRequest, text))
+            attempt?.fail(.notApplied(.badRequest, text))
         default:
-            attempt?.fail(
-                GrepvineError.notApplied(.badRequest, "unexpected reply for the key \(key)"))
+            attempt?.fail(.notApplied(.badRequest, "unexpected reply for the key \(key)"))
         }
     }
 

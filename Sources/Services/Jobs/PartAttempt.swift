@@ -83,9 +83,8 @@ struct PartAttempt {
                 accepted.append((hit.key, hit.version))
             } else {
                 counts.rejected += 1
-                note(
-                    GrepvineError.notApplied(
-                        .permissionDenied, "\(owner.name) may not change the key \(hit.key)"))
+                let text = "\(owner.name) may not change the key \(hit.key)"
+                note(.notApplied(.permissionDenied, text))
             }
         }
         queue = accepted[...]
@@ -95,11 +94,8 @@ struct PartAttempt {
         counts.unrecognized += batch.summary?.unrecognizedValues ?? 0
         guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
-        fail(
-            GrepvineError.notApplied(
-                GrepvineError.Code(rawValue: "incomplete"),
-                "\(summary.missingPartitions) partitions were not searched completely (\(reasons))")
-        )
+        let text = "\(summary.missingPartitions) partitions were not searched completely"
+        fail(.notApplied(GrepvineError.Code(rawValue: "incomplete"), "\(text) (\(reasons))"))
     }
 
     /// Records a failure after which the part has to be repeated.

@@ -42,7 +42,7 @@ extension KeyringSync {
         guard queries.count < Self.maxPendingRequests else {
             let text =
                 "too many keyring requests in progress, the limit is \(Self.maxPendingRequests)"
-            return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: id)
+            return context.reply(.failure(.notApplied(.overloaded, text)), to: id)
         }
         switch request {
         case .list: pollPeers(PendingRequest(request: id), context)
@@ -264,24 +264,23 @@ extension KeyringSync {
     private static func failure(_ error: KeyringChangeError) -> GrepvineError {
         switch error {
         case .versionMismatch:
-            GrepvineError.notApplied(
-                .conflict, "the keyring was changed concurrently; list it and try again")
+            .notApplied(.conflict, "the keyring was changed concurrently; list it and try again")
         case .versionExhausted:
-            GrepvineError.notApplied(
+            .notApplied(
                 .badRequest, "the keyring's version is at its limit, 2^62; nothing was changed")
         case .full:
-            GrepvineError.notApplied(
+            .notApplied(
                 .badRequest,
                 "the keyring is full, the limit is \(KeyringMetadata.capacity) keys;"
                     + " remove one first"
             )
         case .noSuchKey(let key):
-            GrepvineError.notApplied(.badRequest, "key \(key) is not in the keyring")
+            .notApplied(.badRequest, "key \(key) is not in the keyring")
         case .isPrimary(let key):
-            GrepvineError.notApplied(
+            .notApplied(
                 .badRequest, "cannot remove the primary key \(key); make another key primary first")
         case .unconfirmed(let names):
-            GrepvineError.notApplied(
+            .notApplied(
                 .unavailable,
                 "\(names.joined(separator: ", ")) did not confirm the current keyring and"
                     + " could be locked out of gossip (override with --force); nothing was"

@@ -283,12 +283,12 @@ extension PubSub {
             let limit = TransactionContext.maxChannelLength
             guard !names.isEmpty, names.allSatisfy({ $0.utf8.count <= limit }) else {
                 let text = "a subscription needs names, of at most \(limit) bytes each"
-                return context.reply(.failure(GrepvineError.notApplied(.badRequest, text)), to: id)
+                return context.reply(.failure(.notApplied(.badRequest, text)), to: id)
             }
             let scope = permissions.scope(for: arePatterns ? .patternSubscribe : .subscribe)
             guard let number = streams.open(names, for: id.session, scope: scope, context) else {
                 let text = "subscriptions exceed the limit of \(MessageStreams.maxNameBytes) bytes"
-                return context.reply(.failure(GrepvineError.notApplied(.overloaded, text)), to: id)
+                return context.reply(.failure(.notApplied(.overloaded, text)), to: id)
             }
             for name in names {
                 subscribe(
@@ -303,8 +303,7 @@ extension PubSub {
             context.reply(.atomic(.ok, .zero), to: id)
         case .next, .close:
             context.reply(
-                .failure(GrepvineError.notApplied(.unknownStream, "the subscription has ended")),
-                to: id)
+                .failure(.notApplied(.unknownStream, "the subscription has ended")), to: id)
         }
     }
 

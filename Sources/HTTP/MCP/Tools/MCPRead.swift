@@ -161,7 +161,7 @@ extension StoredEntry {
         guard case .entry(let found) = response else { throw GrepvineError(unexpected: response) }
         guard let entry = found else { throw .notFound(key) }
         guard !entry.contentType.isCollection else {
-            throw GrepvineError.notApplied(
+            throw .notApplied(
                 .wrongType,
                 "the key holds a Redis \(entry.contentType.redisName), whose elements only grep"
                     + " and a read with decode can show")

@@ -115,7 +115,7 @@ struct MCPWrite: MCPToolRun {
                 rule: (rule.lifetime?.duration, schema))
             value = try plan.check(value) ?? value
         } catch {
-            throw GrepvineError.notApplied(GrepvineError.Code(rawValue: error.code), error.reason)
+            throw .notApplied(GrepvineError.Code(rawValue: error.code), error.reason)
         }
         let (type, expiration) = (plan.type, plan.expiration)
         (stage, attempts) = (.write, attempts + 1)

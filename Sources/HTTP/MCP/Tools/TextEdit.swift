@@ -25,19 +25,18 @@ struct TextEdit {
         var count = 0
         forEachOccurrence(in: value) { _ in count += 1 }
         guard count > 0 else {
-            throw GrepvineError.notApplied(
-                GrepvineError.Code(rawValue: "no-match"),
-                "old_text does not occur in the document")
+            throw .notApplied(
+                GrepvineError.Code(rawValue: "no-match"), "old_text does not occur in the document")
         }
         guard count == 1 || replacesAll else {
-            throw GrepvineError.notApplied(
+            throw .notApplied(
                 GrepvineError.Code(rawValue: "ambiguous-match"),
                 "old_text occurs \(count) times: add surrounding text, or set replace_all")
         }
         let size = value.count + count * (new.count - old.count)
         let limit = ClusterSetting.valueSizeRange.upperBound
         guard size <= limit else {
-            throw GrepvineError.notApplied(
+            throw .notApplied(
                 .tooLarge, "the document would be \(size) bytes, the limit is \(limit)")
         }
         var (edited, copied) = ([UInt8](), 0)

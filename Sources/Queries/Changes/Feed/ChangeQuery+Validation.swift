@@ -14,18 +14,18 @@ extension ChangeQuery {
         query.restriction = restriction ?? grep?.restriction
         let length = (grep?.keyPrefix ?? prefix).count
         guard length <= GrepvineKey.maxLength else {
-            throw GrepvineError.notApplied(
+            throw .notApplied(
                 .tooLarge, "prefix is \(length) bytes, the limit is \(GrepvineKey.maxLength)")
         }
         guard var grep else { return query }
         if let option = meaninglessOption(of: grep) {
-            throw GrepvineError.notApplied(.badRequest, "a followed grep cannot have \(option)")
+            throw .notApplied(.badRequest, "a followed grep cannot have \(option)")
         }
         try grep.checkLimits()
         do throws(PatternError) {
             _ = try LineMatcher(grep)
         } catch {
-            throw GrepvineError.notApplied(.badPattern, error.description)
+            throw .notApplied(.badPattern, error.description)
         }
         grep.filter.resolveAges(at: now)
         (grep.consistency, grep.partitions) = (.one, nil)

@@ -67,8 +67,7 @@ package struct FeedCoordinator {
             let text =
                 "stream of changes \(id) has ended or was not opened on this connection;"
                 + " a stream that is not read ends after a timeout, or when memory is short"
-            return context.reply(
-                .failure(GrepvineError.notApplied(.unknownStream, text)), to: request)
+            return context.reply(.failure(.notApplied(.unknownStream, text)), to: request)
         }
         stream.beginPoll(request, context)
         schedule(stream)
@@ -205,13 +204,12 @@ package struct FeedCoordinator {
         -> FeedCursor?
     {
         guard let topology = context.topology, context.time.isKnown || context.isSoleOwner else {
-            throw GrepvineError.notApplied(
-                .notReady, "this node has not yet learned the cluster time")
+            throw .notApplied(.notReady, "this node has not yet learned the cluster time")
         }
         guard case .cursor(let text) = query.start else { return nil }
         let cursor = try FeedCursor(text, cluster: topology.clusterID)
         guard cursor.epoch <= topology.epoch else {
-            throw GrepvineError.notApplied(
+            throw .notApplied(
                 .notReady,
                 "the cursor was issued in epoch \(cursor.epoch), and this node is still in epoch"
                     + " \(topology.epoch)")
@@ -227,7 +225,7 @@ package struct FeedCoordinator {
         let limit = min(context.limits.maxChangeStreams, FeedSlot.count)
         guard count >= limit else { return }
         context.metrics.overloaded += 1
-        throw GrepvineError.notApplied(
+        throw .notApplied(
             .overloaded, "too many streams of changes on this node, the limit is \(limit)")
     }
 }
