@@ -53,7 +53,6 @@ struct HTTPCall {
 
     var context: NodeContext { node.context }
 
-    /// Returns the value of a query parameter.
     func parameter(_ name: String) -> [UInt8]? {
         parameters.first { $0.name.elementsEqual(name.utf8) }?.value
     }

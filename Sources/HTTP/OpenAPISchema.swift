@@ -90,7 +90,6 @@ struct OpenAPIParameter: Sendable {
     }
 }
 
-/// A response of a route.
 struct OpenAPIResponse: Sendable {
     let status: Int
     let description: String

@@ -1,6 +1,5 @@
 import GrepvineDistCore
 
-/// Reason phrases for HTTP status codes.
 package enum HTTPReasonPhrase {
     package static func phrase(_ status: Int) -> String {
         phrases[status] ?? (status < 400 ? "OK" : "Error")

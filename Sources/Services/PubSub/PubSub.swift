@@ -554,7 +554,6 @@ package struct PendingSubscribersQuery {
     var waiting: Set<NodeID>
     var counts: [[UInt8]: Int]
 
-    /// Hands the counts to the requester.
     func finish(_ context: NodeContext) {
         switch requester {
         case .client(let request): context.reply(.atomic(reply, .zero), to: request)

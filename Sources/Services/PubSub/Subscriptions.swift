@@ -15,7 +15,6 @@ package struct Subscriptions {
     /// Internal prefix that distinguishes shard channels from ordinary channels, on all nodes.
     package static let shardPrefix = Array("\0shard:".utf8)
 
-    /// Maximum number of subscriptions per client.
     package static let maxPerClient = 10_000
     /// Maximum total size in bytes of the names that one client subscribes to or asks about.
     package static let maxNameBytes = 4 << 20
@@ -45,7 +44,6 @@ package struct Subscriptions {
         writeEventCount > 0 ? .writes : keyspaceCount > 0 ? .removals : .none
     }
 
-    /// The total number of a client's subscriptions.
     package func count(of client: UInt64) -> Int {
         clients[client]?.values.reduce(0) { $0 + $1.count } ?? 0
     }

@@ -166,7 +166,6 @@ extension FeedSource {
     /// Records that the reader may need states that the node had before the reader's start.
     mutating func forgetStart() { progress?.isFromStart = false }
 
-    /// Applies the end of a batch.
     mutating func end(_ batch: JournalBatchMessage) {
         pass(to: batch.reached.offset)
         hasReachedHead = batch.isAtHead
