@@ -358,9 +358,9 @@ public final class GrepvineServer: @unchecked Sendable {
 
     func logEvent(
         _ level: GrepvineLogEvent.Level, _ name: String,
-        _ fields: KeyValuePairs<String, LogValue> = [:]
+        _ fields: KeyValuePairs<String, LogValue> = [:], hint: String? = nil
     ) {
-        log.write(LogEvent(level, name, fields), at: now.wall)
+        log.write(LogEvent(level, name, fields, hint: hint), at: now.wall)
     }
 
     /// Releases the threads, ports and data directory, and resumes the waiting callers.
@@ -413,7 +413,7 @@ public final class GrepvineServer: @unchecked Sendable {
     private func reload() {
         logEvent(
             .info, "reloading",
-            ["hint": "only certificates are read again; other settings need a restart"])
+            hint: "only certificates are read again; other settings need a restart")
         refreshCertificates()
     }
 }
@@ -926,13 +926,9 @@ extension GrepvineServer {
 
     private func stop(after error: DataDirectoryError) {
         logEvent(
-            .error, "disk-failed",
-            [
-                "reason": .text(error.description),
-                "hint": .text(
-                    "the node is stopping, so that it does not acknowledge writes"
-                        + " that it could lose"),
-            ])
+            .error, "disk-failed", ["reason": .text(error.description)],
+            hint: "the node is stopping, so that it does not acknowledge writes that it could"
+                + " lose")
         halt(error.description)
     }
 }
@@ -993,44 +989,29 @@ extension GrepvineServer {
         if let known, known != configuration.node.name {
             logEvent(
                 .warning, "name-changed",
-                [
-                    "name": .text(configuration.node.name), "persisted_name": .text(known),
-                    "hint": .text(
-                        "the data directory belongs to member \(known), so this node"
-                            + " runs as that member; if that is wrong, stop it and use"
-                            + " another directory"),
-                ])
+                ["name": .text(configuration.node.name), "persisted_name": .text(known)],
+                hint: "the data directory belongs to member \(known), so this node runs as that"
+                    + " member; if that is wrong, stop it and use another directory")
         }
         guard !configuration.node.seeds.isEmpty else { return }
         if configuration.isNamedByHost, !isPersistedMember {
             logEvent(
-                .warning, "name-from-host",
-                [
-                    "name": .text(configuration.node.name),
-                    "hint": .text(
-                        "the cluster identifies this node by its name; set --name so"
-                            + " that the name survives a change of host name"),
-                ])
+                .warning, "name-from-host", ["name": .text(configuration.node.name)],
+                hint: "the cluster identifies this node by its name; set --name so that the name"
+                    + " survives a change of host name")
         }
         if node.context.topology?.members.count == 1, configuration.node.expectedNodes ?? 0 > 1 {
             logEvent(
                 .warning, "expect-ignored",
-                [
-                    "hint": .text(
-                        "the data directory belongs to a single-node cluster, which new nodes"
-                            + " can join; to join another cluster, empty the directory")
-                ])
+                hint: "the data directory belongs to a single-node cluster, which new nodes can"
+                    + " join; to join another cluster, empty the directory")
         }
         let remoteSeeds = configuration.node.seeds.filter { !$0.isLoopback }
         if address.isLoopback, let seed = remoteSeeds.first {
             logEvent(
-                .warning, "address-unreachable",
-                [
-                    "address": .of(address), "seed": .of(seed),
-                    "hint": .text(
-                        "other machines cannot reach a loopback address; set --listen"
-                            + " to an address that they can reach"),
-                ])
+                .warning, "address-unreachable", ["address": .of(address), "seed": .of(seed)],
+                hint: "other machines cannot reach a loopback address; set --listen to an address"
+                    + " that they can reach")
         }
     }
 }

@@ -124,12 +124,9 @@ final class DiskWriter {
             nextDiskFullLog = now + .seconds(60)
             let event = LogEvent(
                 .error, wal.isOutOfDescriptors ? "out-of-descriptors" : "disk-full",
-                [
-                    "reason": .text(allocationFailure.reason.description),
-                    "hint": .text(
-                        "writes that add data are rejected until a file can be created; reads and"
-                            + " removals are still served"),
-                ])
+                ["reason": .text(allocationFailure.reason.description)],
+                hint: "writes that add data are rejected until a file can be created; reads and"
+                    + " removals are still served")
             events.append(.log(event))
         }
         guard node.replica.hasUnpersisted else { return true }

@@ -414,10 +414,9 @@ extension WriteAheadLog {
                         [
                             "file": .text(SegmentFileFormat.name(serial)),
                             "bytes": .count(file.missingBytes),
-                            "hint": .text(
-                                "the file is truncated; its records will be recovered"
-                                    + " from other replicas"),
-                        ]))
+                        ],
+                        hint: "the file is truncated; its records will be recovered from other"
+                            + " replicas"))
             }
             let now = SystemClock.now().instant
             if now - lastProgressLog > .seconds(1) {
@@ -439,10 +438,8 @@ extension WriteAheadLog {
                     [
                         "files": .count(missing.count),
                         "first": .text(SegmentFileFormat.name(first)),
-                        "hint": .text(
-                            "files are missing; their records will be recovered from"
-                                + " other replicas"),
-                    ]))
+                    ],
+                    hint: "files are missing; their records will be recovered from other replicas"))
         }
         let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
         let hasRebooted =
@@ -466,13 +463,9 @@ extension WriteAheadLog {
         }
         log(
             LogEvent(
-                .error, "records-missing",
-                [
-                    "file": .text(NewFileList.fileName),
-                    "hint": .text(
-                        "the disk failed, or the list of log files is missing or corrupt; lost"
-                            + " records will be recovered from other replicas"),
-                ]))
+                .error, "records-missing", ["file": .text(NewFileList.fileName)],
+                hint: "the disk failed, or the list of log files is missing or corrupt; lost"
+                    + " records will be recovered from other replicas"))
         return nil
     }
 
@@ -503,13 +496,9 @@ extension WriteAheadLog {
         guard let checkpoint = try Self.checkpoint(at: path, of: owner) else {
             log(
                 LogEvent(
-                    .error, "checkpoint-corrupt",
-                    [
-                        "file": .text(path),
-                        "hint": .text(
-                            "the checkpoint is missing or corrupt; deleted keys may"
-                                + " reappear if no other replica is available"),
-                    ]))
+                    .error, "checkpoint-corrupt", ["file": .text(path)],
+                    hint: "the checkpoint is missing or corrupt; deleted keys may reappear if no"
+                        + " other replica is available"))
             return nil
         }
         return checkpoint

@@ -122,9 +122,6 @@ extension GrepvineServer {
         guard configuration.authenticatesClients, !configuration.requiresTLS else { return }
         logEvent(
             .warning, "auth-without-tls",
-            [
-                "hint": .text(
-                    "without --tls require, any client of the RPC port can act as a node")
-            ])
+            hint: "without --tls require, any client of the RPC port can act as a node")
     }
 }
