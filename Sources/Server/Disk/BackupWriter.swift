@@ -7,6 +7,7 @@ import GrepvineStorage
 /// manifest is written last, so a directory without one is an incomplete backup.
 package struct BackupWriter {
     private let directory: String
+    private var records: String { directory + "/records" }
     private var buffer: [UInt8] = []
     private var fileCount: UInt64 = 0
     private var keyCount = 0
@@ -25,17 +26,13 @@ package struct BackupWriter {
                     description: "\(directory) is not empty; choose a new directory")
             }
         }
-        guard mkdir(directory + "/records", 0o700) == 0 else {
-            throw DataDirectoryError.system("create", directory + "/records")
-        }
+        guard mkdir(records, 0o700) == 0 else { throw .system("create", records) }
     }
 
     /// Deletes the files and directories of an unfinished backup.
     package func discard() {
-        for number in 0..<fileCount {
-            unlink("\(directory)/records/\(SegmentFileFormat.name(number + 1))")
-        }
-        rmdir(directory + "/records")
+        for number in 0..<fileCount { unlink("\(records)/\(SegmentFileFormat.name(number + 1))") }
+        rmdir(records)
         rmdir(directory)
     }
 
@@ -70,9 +67,7 @@ package struct BackupWriter {
         file.reserveCapacity(file.count + footprint)
         file += buffer
         file += repeatElement(0, count: footprint - buffer.count)
-        try DurableFile.replace(
-            directory + "/records", SegmentFileFormat.name(fileCount), with: file, mode: 0o644,
-            isSynced: true)
+        try DurableFile.replace(records, SegmentFileFormat.name(fileCount), with: file)
         buffer.removeAll(keepingCapacity: true)
     }
 
@@ -88,8 +83,7 @@ package struct BackupWriter {
         let manifest = BackupManifest(
             began: began, keys: keyCount, bytes: valueBytes, files: Int(fileCount), missing: missing
         )
-        try DurableFile.replace(
-            directory, BackupManifest.fileName, with: manifest.encoded, mode: 0o644, isSynced: true)
+        try DurableFile.replace(directory, BackupManifest.fileName, with: manifest.encoded)
         return manifest
     }
 }

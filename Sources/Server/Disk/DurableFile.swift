@@ -23,11 +23,14 @@ enum DurableFile {
         }
     }
 
+    /// Creates a directory that only its owner can use, unless it exists.
+    static func createDirectory(_ path: String) throws(DataDirectoryError) {
+        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw .system("create", path) }
+    }
+
     /// Returns the names of a directory's entries, unsorted.
     static func names(in directory: String) throws(DataDirectoryError) -> [String] {
-        guard let entries = opendir(directory) else {
-            throw DataDirectoryError.system("open", directory)
-        }
+        guard let entries = opendir(directory) else { throw .system("open", directory) }
         defer { closedir(entries) }
         var names: [String] = []
         errno = 0
@@ -53,9 +56,7 @@ enum DurableFile {
         }
         let names = path.split(separator: "/").dropLast()
         let parent = (path.hasPrefix("/") ? "/" : "./") + names.joined(separator: "/")
-        guard access(parent, W_OK | X_OK) == 0 else {
-            throw DataDirectoryError.system("create", path)
-        }
+        guard access(parent, W_OK | X_OK) == 0 else { throw .system("create", path) }
         return false
     }
 
@@ -66,22 +67,20 @@ enum DurableFile {
         }
     }
 
-    /// Like `replace`, but also works on a full disk: if the write fails, a preallocated `reserve`
-    /// file is deleted to free space and the write is retried.
+    /// Like a synced `replace`, but also works on a full disk: if the write fails, a preallocated
+    /// `reserve` file is deleted to free space and the write is retried.
     static func replaceUsingReserve(
         _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t = 0o644,
-        isSynced: Bool, progress: () -> Void = {}
+        progress: () -> Void
     ) throws(DataDirectoryError) -> UInt64 {
         let reserve = "\(directory)/reserve"
         let syncs: UInt64
         do throws(DataDirectoryError) {
-            syncs = try replace(
-                directory, name, with: bytes, mode: mode, isSynced: isSynced, progress: progress)
+            syncs = try replace(directory, name, with: bytes, mode: mode, progress: progress)
         } catch {
             // The other thread that writes here may just have deleted the reserve.
             guard unlink(reserve) == 0 || errno == ENOENT else { throw error }
-            syncs = try replace(
-                directory, name, with: bytes, mode: mode, isSynced: isSynced, progress: progress)
+            syncs = try replace(directory, name, with: bytes, mode: mode, progress: progress)
         }
         var status = stat()
         let size = bytes.count + 64 << 10
@@ -102,8 +101,8 @@ enum DurableFile {
     /// - Parameter progress: Called between the steps that wait for the disk.
     @discardableResult
     static func replace(
-        _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t, isSynced: Bool,
-        progress: () -> Void = {}
+        _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t = 0o644,
+        isSynced: Bool = true, progress: () -> Void = {}
     ) throws(DataDirectoryError) -> UInt64 {
         let path = "\(directory)/\(name)"
         let temporary = path + ".tmp"
@@ -112,31 +111,20 @@ enum DurableFile {
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw DataDirectoryError.system("create", temporary) }
         let isWritten = write(bytes, to: descriptor)
-        var syncs: UInt64 = 0
-        var isDurable = isWritten
-        if isWritten, isSynced {
-            progress()
-            isDurable = fsync(descriptor) == 0
-            syncs += 1
-        }
-        let code = errno
-        close(descriptor)
-        errno = code
-        guard isWritten, isDurable else {
+        if isWritten, isSynced { progress() }
+        guard isWritten, !isSynced || fsync(descriptor) == 0 else {
             let error = DataDirectoryError.system(isWritten ? "sync" : "write", temporary)
+            close(descriptor)
             unlink(temporary)
             throw error
         }
-        guard rename(temporary, path) == 0 else {
-            throw DataDirectoryError.system("rename", temporary)
-        }
-        if isSynced {
-            progress()
-            try sync(directory)
-            progress()
-            syncs += 1
-        }
-        return syncs
+        close(descriptor)
+        guard rename(temporary, path) == 0 else { throw .system("rename", temporary) }
+        guard isSynced else { return 0 }
+        progress()
+        try sync(directory)
+        progress()
+        return 2
     }
 
     static func write(_ bytes: [UInt8], to descriptor: Int32) -> Bool {

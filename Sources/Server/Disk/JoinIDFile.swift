@@ -27,8 +27,7 @@ final class JoinIDFile: @unchecked Sendable {
     /// would make a node that has never joined look like one that has left.
     func record(_ state: PersistedNodeState, progress: () -> Void = {}) throws(DataDirectoryError) {
         guard !isRecorded, state.isMember else { return }
-        _ = try DurableFile.replaceUsingReserve(
-            directory, Self.name, with: id, isSynced: true, progress: progress)
+        _ = try DurableFile.replaceUsingReserve(directory, Self.name, with: id, progress: progress)
         isRecorded = true
     }
 }

@@ -53,8 +53,7 @@ final class NewFileList {
 
     /// Replaces the list of the previous boot, or an invalidated one, once a checkpoint is durable.
     func start(isSynced: Bool = true) throws(DataDirectoryError) {
-        try DurableFile.replace(
-            directory, Self.fileName, with: encoded, mode: 0o644, isSynced: isSynced)
+        try DurableFile.replace(directory, Self.fileName, with: encoded, isSynced: isSynced)
         let file = open(path, O_WRONLY | O_CLOEXEC)
         // A list that `add` cannot extend must not stay.
         defer { if !isValid { unlink(path) } }

@@ -48,15 +48,12 @@ package enum PerCoreDataDirectory {
 
     /// Creates the parent directory of the per-core directories.
     package static func create(_ directory: String) throws(DataDirectoryError) {
-        guard mkdir(directory, 0o700) == 0 || errno == EEXIST else {
-            throw DataDirectoryError.system("create", directory)
-        }
+        try DurableFile.createDirectory(directory)
     }
 
     /// Durably records the number of cores that the directory was created with.
     package static func recordCoreCount(_ directory: String, cores: Int) throws(DataDirectoryError)
     {
-        try DurableFile.replace(
-            directory, coreCountFile, with: Array("\(cores)\n".utf8), mode: 0o644, isSynced: true)
+        try DurableFile.replace(directory, coreCountFile, with: Array("\(cores)\n".utf8))
     }
 }

@@ -45,9 +45,7 @@ final class StateFile: @unchecked Sendable {
 
     init(directory: String) throws(DataDirectoryError) {
         self.directory = directory
-        if mkdir(directory, 0o700) != 0, errno != EEXIST {
-            throw DataDirectoryError.system("create", directory)
-        }
+        try DurableFile.createDirectory(directory)
         lock = open("\(directory)/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard lock >= 0 else { throw DataDirectoryError.system("open", "\(directory)/lock") }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
@@ -85,7 +83,7 @@ final class StateFile: @unchecked Sendable {
         // A vote that is lost in a power failure could lead to two topologies for one epoch.
         // The topology holds the hashes of passwords and tokens.
         syncs += try DurableFile.replaceUsingReserve(
-            directory, "state", with: bytes, mode: 0o600, isSynced: true, progress: progress)
+            directory, "state", with: bytes, mode: 0o600, progress: progress)
         writes += 1
     }
 

@@ -57,15 +57,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         self.owner = owner
         self.policy = policy
         newFiles = NewFileList(directory: self.directory)
-        if mkdir(self.directory, 0o700) != 0, errno != EEXIST {
-            throw DataDirectoryError.system("create", self.directory)
-        }
+        try DurableFile.createDirectory(self.directory)
         reserve = DiskReserve(directory: self.directory)
         checkpointReserve = CheckpointReserve(directory: self.directory)
         directoryDescriptor = open(self.directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard directoryDescriptor >= 0 else {
-            throw DataDirectoryError.system("open", self.directory)
-        }
+        guard directoryDescriptor >= 0 else { throw .system("open", self.directory) }
     }
 
     deinit {
@@ -342,9 +338,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     static func sync(_ descriptor: Int32, in directory: String) throws(DataDirectoryError) {
         while fdatasync(descriptor) != 0 {
-            guard errno == EINTR else {
-                throw DataDirectoryError.system("sync a file in", directory)
-            }
+            guard errno == EINTR else { throw .system("sync a file in", directory) }
         }
     }
 

@@ -66,8 +66,7 @@ final class DiskThread: @unchecked Sendable {
     {
         try DurableFile.replace(
             directory, WriteAheadLog.checkpointFileName,
-            with: checkpoint.encoded(checksum: WriteAheadLog.checksum), mode: 0o644, isSynced: true,
-            progress: progress)
+            with: checkpoint.encoded(checksum: WriteAheadLog.checksum), progress: progress)
     }
 
     func start(name: String) { worker = WorkerThread("\(name)-disk") { self.run() } }
