@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineTransport
 
 /// Reads and atomically replaces small files. A replacement writes a temporary file, renames it and
 /// syncs the directory.
@@ -21,6 +22,12 @@ enum DurableFile {
             bytes += chunk[..<count]
             guard bytes.count <= limit else { throw DataDirectoryError.corrupt(path) }
         }
+    }
+
+    /// Returns the bytes that follow `magic` and their own SHA-256; nil if the file is corrupt.
+    static func verifiedBody(of bytes: [UInt8], magic: [UInt8]) -> [UInt8]? {
+        let body = Array(bytes.dropFirst(magic.count + 32))
+        return !body.isEmpty && bytes.starts(with: magic + SHA256.digest(of: body)) ? body : nil
     }
 
     /// Creates a directory that only its owner can use, unless it exists.

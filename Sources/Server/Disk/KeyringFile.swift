@@ -35,10 +35,6 @@ struct KeyringFile {
     }
 
     static func decode(_ bytes: [UInt8]) -> KeyringMaterial? {
-        guard bytes.count > magic.count + 32, bytes.starts(with: magic) else { return nil }
-        let body = bytes[(magic.count + 32)...]
-        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(of: Array(body)))
-        else { return nil }
-        return KeyringMaterial(body)
+        DurableFile.verifiedBody(of: bytes, magic: magic).flatMap { KeyringMaterial($0[...]) }
     }
 }

@@ -104,11 +104,7 @@ final class StateFile: @unchecked Sendable {
     }
 
     static func decode(_ bytes: [UInt8]) -> PersistedNodeState? {
-        guard bytes.count >= magic.count + 32 + 24, bytes.starts(with: magic) else { return nil }
-        let body = Array(bytes[(magic.count + 32)...])
-        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(of: body)) else {
-            return nil
-        }
+        guard let body = DurableFile.verifiedBody(of: bytes, magic: magic) else { return nil }
         var reader = ByteReader(body)
         guard let high = reader.readUInt64(), let low = reader.readUInt64(),
             let bootEpoch = reader.readUInt64(), bootEpoch <= Int64.max,
