@@ -103,14 +103,9 @@ package struct BackupManifest: Hashable, Sendable {
     package static let fileName = "manifest"
     static let formatLine = "grepvine-backup 1"
 
-    package init(began: GrepvineTime, keys: Int, bytes: Int, files: Int, missing: Int) {
-        self.began = began
-        self.keys = keys
-        self.bytes = bytes
-        self.files = files
-        self.missing = missing
-    }
+}
 
+extension BackupManifest {
     package var encoded: [UInt8] {
         let lines = Array(
             """

@@ -110,9 +110,7 @@ extension RecordFile {
             throws(DataDirectoryError)
         {
             var header = [UInt8](repeating: 0, count: SegmentFileFormat.headerSize)
-            let count = header.withUnsafeMutableBytes {
-                pread(descriptor, $0.baseAddress, $0.count, 0)
-            }
+            let count = pread(descriptor, &header, SegmentFileFormat.headerSize, 0)
             guard count >= 0 else { throw DataDirectoryError.system("read", path) }
             guard count == header.count, header.contains(where: { $0 != 0 }) else { return nil }
             let isValid =

@@ -41,13 +41,11 @@ package struct RecordFileReport: Sendable {
         missingBytes = file.missingBytes
         dictionary = file.records.dictionaryID
         usedDictionaries = file.records.requiredDictionaries(dead: DeadRecordBitmap(words: []))
-        let header = file.isHeaderCorrupt ? [0..<SegmentFileFormat.headerSize] : []
-        corruptRanges =
-            header
-            + file.records.corrupt.map {
-                SegmentFileFormat.headerSize + $0.lowerBound..<SegmentFileFormat.headerSize
-                    + $0.upperBound
-            }
+        let start = SegmentFileFormat.headerSize
+        let inRecords = file.records.corrupt.map {
+            (start + $0.lowerBound)..<(start + $0.upperBound)
+        }
+        corruptRanges = file.isHeaderCorrupt ? [0..<start] + inRecords : inRecords
         var latest = HybridTimestamp(rawValue: 0)
         for record in file.records.records {
             guard record.contentType != .metadataRecord else {

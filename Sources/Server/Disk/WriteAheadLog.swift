@@ -88,8 +88,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         guard reserve.room(leaving: headroom) >= size + max(0, target - reserve.size),
             reserve.grow(to: target, leaving: headroom)
         else {
-            return recordAllocationFailure(
-                "allocate disk space for", path(serial), segment.capacity, now)
+            return recordAllocationFailure("allocate disk space for", path(serial), segment, now)
         }
         guard createFile(serial, segment, now) else { return false }
         reserve.shrink(to: target)
@@ -160,9 +159,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private func createFile(_ serial: UInt64, _ segment: MemorySegment, _ now: Instant) -> Bool {
         let path = path(serial)
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-        guard descriptor >= 0 else {
-            return recordAllocationFailure("create", path, segment.capacity, now)
-        }
+        guard descriptor >= 0 else { return recordAllocationFailure("create", path, segment, now) }
         let size = SegmentFileFormat.headerSize + segment.footprint
         let code = posix_fallocate(descriptor, 0, off_t(size))
         // On file systems without fallocate, a full disk is detected only by a later write.
@@ -175,8 +172,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             newFiles.add(serial)
         else {
             if code != 0 { errno = code }
-            let result = recordAllocationFailure(
-                "allocate disk space for", path, segment.capacity, now)
+            let result = recordAllocationFailure("allocate disk space for", path, segment, now)
             close(descriptor)
             unlink(path)
             return result
@@ -209,11 +205,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     private func recordAllocationFailure(
-        _ action: String, _ path: String, _ size: Int, _ now: Instant
+        _ action: String, _ path: String, _ segment: MemorySegment, _ now: Instant
     ) -> Bool {
         let reason = DataDirectoryError.system(action, path)
-        allocationFailure = (reason, size, now + .seconds(1))
-        lastAllocationFailure = (reason, size, now)
+        allocationFailure = (reason, segment.capacity, now + .seconds(1))
+        lastAllocationFailure = (reason, segment.capacity, now)
         return false
     }
 
@@ -320,11 +316,10 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         let free = reserve.freeBytes ?? 0
         // A failure to allocate a log file is reported for ten seconds, and after that for as long
         // as the file would still not fit, because no allocation may have been attempted since.
-        let allocationFailure = lastAllocationFailure.flatMap {
-            allocationFailure -> DataDirectoryError? in
-            let isRecent = SystemClock.now().instant < allocationFailure.time + .seconds(10)
-            let needed = allocationFailure.size + headroom + max(0, reserveTarget - reserve.size)
-            return isRecent || free < needed ? allocationFailure.reason : nil
+        let allocationFailure = lastAllocationFailure.flatMap { last -> DataDirectoryError? in
+            let isRecent = SystemClock.now().instant < last.time + .seconds(10)
+            let needed = last.size + headroom + max(0, reserveTarget - reserve.size)
+            return isRecent || free < needed ? last.reason : nil
         }
         var metrics = DiskMetrics()
         metrics.bytes = sizes.values.reduce(0, +)
@@ -370,7 +365,17 @@ extension WriteAheadLog {
     ) throws(DataDirectoryError) -> PersistedLogContents? {
         var serials = try DurableFile.names(in: directory).compactMap(SegmentFileFormat.serial)
         guard !serials.isEmpty else { return nil }
-        let checkpoint = try readCheckpoint(log)
+        let checkpointPath = "\(directory)/\(Self.checkpointFileName)"
+        let checkpoint = try Self.checkpoint(at: checkpointPath, of: owner)
+        if checkpoint == nil {
+            // The node still loads its log files, but must recover from other replicas before it
+            // counts towards quorums.
+            log(
+                LogEvent(
+                    .error, "checkpoint-corrupt", ["file": .text(checkpointPath)],
+                    hint: "the checkpoint is missing or corrupt; deleted keys may reappear if no"
+                        + " other replica is available"))
+        }
         // The previous boot may have stopped before the checkpoint's rename was durable.
         try Self.sync(directoryDescriptor, in: directory)
         for serial in serials where checkpoint?.isObsolete(serial) == true { unlink(path(serial)) }
@@ -479,23 +484,6 @@ extension WriteAheadLog {
             throw error
         }
         if dropsCache { _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED) }
-    }
-
-    /// Reads the checkpoint, or returns nil if it is missing or invalid. Without a checkpoint the
-    /// node still loads its log files, but must recover from other replicas before it counts
-    /// towards quorums.
-    private func readCheckpoint(_ log: (LogEvent) -> Void) throws(DataDirectoryError) -> Checkpoint?
-    {
-        let path = "\(directory)/\(Self.checkpointFileName)"
-        guard let checkpoint = try Self.checkpoint(at: path, of: owner) else {
-            log(
-                LogEvent(
-                    .error, "checkpoint-corrupt", ["file": .text(path)],
-                    hint: "the checkpoint is missing or corrupt; deleted keys may reappear if no"
-                        + " other replica is available"))
-            return nil
-        }
-        return checkpoint
     }
 
     private static let readBatchSize = 16
