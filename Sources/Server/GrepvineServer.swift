@@ -238,7 +238,10 @@ public final class GrepvineServer: @unchecked Sendable {
         node.context.slice.clock = SystemClock.coarseTime
         try disk?.open(node, now: now.instant)
         startTracing()
-        faultFilter = GrepvineServer.makeFaultFilter(configuration.node)
+        if configuration.node.allowsChaos {
+            faultFilter = FaultFilter(
+                seed: NodeID.random().low, maxFrameSize: FrameHeader.maxFrameSize)
+        }
         try registerSockets()
         if let keys { logKeyring(keys.vault.ring, isFromFile: keys.isFromFile) }
         warnAboutIdentity(isPersistedMember: loadState.topology != nil)
@@ -348,7 +351,9 @@ public final class GrepvineServer: @unchecked Sendable {
         for (execution, id) in transactionThread.takeReports() {
             node.handle(.executed(execution, id), at: now)
         }
-        handleColdReadsDone()
+        for session in (coldReadThread?.takeReports() ?? []).compactMap({ sessions[$0] }) {
+            resumeAfterColdRead(session)
+        }
         for result in credentialThread.takeReports() { node.handle(.credentials(result), at: now) }
         for (response, id) in decodeThread.takeReports() {
             node.context.perform(.reply(response, id))
@@ -424,10 +429,9 @@ extension GrepvineServer {
     /// output.
     private func runIteration() {
         let nextDiskWork = disk?.nextWork(node, now: now.instant) ?? .distantFuture
-        let serverDeadline = min(
-            min(nextPeriodicTasks, nextLinkDeadline),
-            min(nextDiskWork, stopDeadline ?? .distantFuture))
-        let due = min(min(node.nextWake, serverDeadline), faultFilter?.nextDue ?? .distantFuture)
+        let due = min(
+            min(node.nextWake, nextPeriodicTasks), min(nextLinkDeadline, nextDiskWork),
+            min(stopDeadline ?? .distantFuture, faultFilter?.nextDue ?? .distantFuture))
         let isResting = now.instant < restEnd
         let timeout: Duration =
             isResting && runnableSessions.isEmpty
@@ -477,9 +481,7 @@ extension GrepvineServer {
     /// Resumes the sessions that had work left after the last loop iteration.
     private func resumeQueuedSessions() {
         node.endBatch()
-        let ready = runnableSessions
-        runnableSessions = []
-        for session in ready {
+        for session in exchange(&runnableSessions, with: []) {
             session.isQueued = false
             markDirty(session)
         }
@@ -557,11 +559,6 @@ extension GrepvineServer {
     func read(_ values: [ColdValueLocation], for session: ServerSession) {
         node.context.metrics.coldReads += UInt64(values.count)
         if coldReadThread?.post((session.id, values)) != true { resumeAfterColdRead(session) }
-    }
-
-    private func handleColdReadsDone() {
-        let sessions = coldReadThread?.takeReports() ?? []
-        for session in sessions.compactMap({ self.sessions[$0] }) { resumeAfterColdRead(session) }
     }
 
     private func resumeAfterColdRead(_ session: ServerSession) {
@@ -913,7 +910,12 @@ extension GrepvineServer {
         switch event {
         case .log(let event): log.write(event, at: now.wall)
         case .released(let session): markDirty(session)
-        case .failed(let error): stop(after: error)
+        case .failed(let error):
+            logEvent(
+                .error, "disk-failed", ["reason": .text(error.description)],
+                hint: "the node is stopping, so that it does not acknowledge writes that it could"
+                    + " lose")
+            halt(error.description)
         }
     }
 
@@ -924,13 +926,6 @@ extension GrepvineServer {
         node.context.metrics.disk?.syncAge = syncAge ?? .zero
     }
 
-    private func stop(after error: DataDirectoryError) {
-        logEvent(
-            .error, "disk-failed", ["reason": .text(error.description)],
-            hint: "the node is stopping, so that it does not acknowledge writes that it could"
-                + " lose")
-        halt(error.description)
-    }
 }
 
 /// Hands the node's finished spans to the configuration's `spanSink`.

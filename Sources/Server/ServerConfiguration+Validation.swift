@@ -101,7 +101,7 @@ extension GrepvineServerConfiguration {
             throw invalid("the seed \(seed) has no port")
         }
         if node.cluster.isEmpty { throw invalid("node.cluster is empty") }
-        let (limits, rebalance) = (node.limits, node.rebalance)
+        let (limits, rebalance, timeouts) = (node.limits, node.rebalance, node.timeouts)
         try check("node.expectedNodes", node.expectedNodes, Self.expectedNodesRange)
         try check("node.replicas", node.replicas, ClusterSetting.replicasRange)
         try check("node.weight", Int(node.weight), ClusterSetting.weightRange)
@@ -120,12 +120,10 @@ extension GrepvineServerConfiguration {
             ClusterSetting.removalDelayRange)
         try check("grepThreads", grepThreads, Self.grepThreadsRange)
         try check("maxConnections", maxConnections, Self.connectionsRange)
+        try check("node.limits.maxJournalMemory", limits.maxJournalMemory, Self.journalMemoryRange)
         try check(
-            "node.limits.maxJournalMemory", node.limits.maxJournalMemory, Self.journalMemoryRange)
-        try check(
-            "node.timeouts.journalRetention", node.timeouts.journalRetention,
-            Self.journalRetentionRange)
-        try check("node.timeouts.script", node.timeouts.script, Self.scriptTimeRange)
+            "node.timeouts.journalRetention", timeouts.journalRetention, Self.journalRetentionRange)
+        try check("node.timeouts.script", timeouts.script, Self.scriptTimeRange)
         try check("clientTimeout", clientTimeout, Self.clientTimeoutRange)
     }
 

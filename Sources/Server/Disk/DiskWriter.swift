@@ -331,20 +331,16 @@ final class DiskWriter {
             !isDiskBusy, rule: "D2",
             "a checkpoint begins after the last sync or checkpoint has ended")
         beginCommit(node)
-        let job = checkpointJob(isClosed: isClosed, node)
-        guard commitJobs > 0 else { return post(job) }
-        heldCheckpoint = job
-        isDiskBusy = true
-    }
-
-    private func checkpointJob(isClosed: Bool, _ node: Node) -> DiskThread.Job {
         let (checkpoint, obsolete) = makeCheckpoint(isClosed: isClosed, node)
         wal.checkpointReserve.fit(promises: node.replica.promises.checkpointBytes, mayGrow: false)
         wal.beginCheckpoint(checkpoint)
         // The obsolete files are synced too, because they remain if the checkpoint finds no space.
         let unsynced = wal.takeUnsyncedFiles()
         let removed = obsolete.map { ($0, wal.release($0)) }
-        return .checkpoint(checkpoint, after: unsynced, removing: removed)
+        let job = DiskThread.Job.checkpoint(checkpoint, after: unsynced, removing: removed)
+        guard commitJobs > 0 else { return post(job) }
+        heldCheckpoint = job
+        isDiskBusy = true
     }
 
     private func post(_ job: DiskThread.Job) {

@@ -71,10 +71,7 @@ struct Departure {
         return .fail(takeRequests(), failure)
     }
 
-    mutating func takeRequests() -> [Request] {
-        defer { requests = [] }
-        return requests
-    }
+    mutating func takeRequests() -> [Request] { exchange(&requests, with: []) }
 
     private func timeoutFailure(after timeout: Duration) -> GrepvineError {
         let detail =

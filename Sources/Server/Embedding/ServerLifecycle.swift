@@ -14,12 +14,7 @@ final class ServerLifecycle: @unchecked Sendable {
     private var status: ServerStatus?
 
     /// Marks the server as started. Returns true only for the first call.
-    func begin() -> Bool {
-        lock.withLock {
-            defer { isStarted = true }
-            return !isStarted
-        }
-    }
+    func begin() -> Bool { lock.withLock { !exchange(&isStarted, with: true) } }
 
     var hasStarted: Bool { lock.withLock { isStarted } }
     var hasStopped: Bool { lock.withLock { isStopped } }

@@ -13,11 +13,9 @@ struct Listeners {
         _ configuration: GrepvineServerConfiguration
     ) throws(SocketError) -> (Listeners, DatagramSocket) {
         let (rpc, datagrams) = try bindClusterPort(configuration.listenHost, configuration.port)
-        return (
-            Listeners(
-                rpc: rpc, resp: try listener(configuration.listenHost, configuration.respPort),
-                http: try listener(configuration.listenHost, configuration.httpPort)), datagrams
-        )
+        let resp = try listener(configuration.listenHost, configuration.respPort)
+        let http = try listener(configuration.listenHost, configuration.httpPort)
+        return (Listeners(rpc: rpc, resp: resp, http: http), datagrams)
     }
 
     /// Each listener, with its token in the poller.

@@ -277,12 +277,9 @@ extension GrepvineServer {
 
     private func send(datagram bytes: [UInt8], to target: SocketAddress, _ address: GrepvineAddress)
     {
-        for _
-            in 0..<injectFaults(
-                datagram: bytes, address, .outgoing, on: .outgoingDatagram(to: target))
-        {
-            datagrams.send(bytes, to: target)
-        }
+        let way = DelayQueue.Destination.outgoingDatagram(to: target)
+        let copies = injectFaults(datagram: bytes, address, .outgoing, on: way)
+        for _ in 0..<copies { datagrams.send(bytes, to: target) }
     }
 
     func perform(_ effect: KeyVaultRequest) {
@@ -332,10 +329,6 @@ extension GrepvineServer {
 /// Fault injection on the traffic between this node and its peers. It is inactive without
 /// `--enable-chaos`, and is never applied to client connections.
 extension GrepvineServer {
-    static func makeFaultFilter(_ configuration: NodeConfiguration) -> FaultFilter? {
-        guard configuration.allowsChaos else { return nil }
-        return FaultFilter(seed: NodeID.random().low, maxFrameSize: FrameHeader.maxFrameSize)
-    }
 
     /// Executes a client's request to show, set or remove faults.
     func perform(_ request: ChaosRequest) -> Response {
@@ -356,7 +349,14 @@ extension GrepvineServer {
                 let way = FaultInjector.Flow(peer: peer, direction: direction)
                 faultFilter?.injector.set(faults, on: way, until: duration.map { now.instant + $0 })
             }
-            logFaultChange(faults, name, directions, duration)
+            logEvent(
+                .warning, "chaos-set",
+                [
+                    "peer": .text(name ?? "all"), "direction": .of(directions),
+                    "drop": .of(faults.drop), "duplicate": .of(faults.duplicate),
+                    "delay": .duration(faults.delay), "jitter": .duration(faults.jitter),
+                    "cut": .flag(faults.isCut), "duration": duration.map { .duration($0) } ?? "",
+                ])
         case .heal(let name):
             faultFilter?.injector.heal(try peer(named: name))
             logEvent(.warning, "chaos-healed", ["peer": .text(name ?? "all")])
@@ -386,18 +386,6 @@ extension GrepvineServer {
         return ChaosReport(rules: rules, counts: faultFilter.counts)
     }
 
-    private func logFaultChange(
-        _ faults: LinkFaults, _ name: String?, _ directions: ChaosDirections, _ duration: Duration?
-    ) {
-        logEvent(
-            .warning, "chaos-set",
-            [
-                "peer": .text(name ?? "all"), "direction": .of(directions),
-                "drop": .of(faults.drop), "duplicate": .of(faults.duplicate),
-                "delay": .duration(faults.delay), "jitter": .duration(faults.jitter),
-                "cut": .flag(faults.isCut), "duration": duration.map { .duration($0) } ?? "",
-            ])
-    }
 }
 
 /// Timers of fault injection.
@@ -405,7 +393,6 @@ extension GrepvineServer {
     /// Expires fault rules and delivers the traffic whose delay has elapsed. Runs first in a loop
     /// iteration, so that newer traffic cannot overtake it.
     func releaseDelayedTraffic() {
-        guard faultFilter != nil else { return }
         for way in faultFilter?.injector.expire(now.instant) ?? [] {
             logEvent(
                 .warning, "chaos-ended",
