@@ -59,17 +59,13 @@ package final class DatagramSocket {
     }
 
     /// Queues a datagram, and flushes automatically when the batch is full.
-    package func send(_ bytes: UnsafeRawBufferPointer, to peer: SocketAddress) {
+    package func send(_ bytes: [UInt8], to peer: SocketAddress) {
         precondition(
             bytes.count <= Self.maxDatagramSize,
             "datagram of \(bytes.count) bytes exceeds the size limit")
         outbound.fill(queued, with: bytes, peer: peer)
         queued += 1
         if queued == Self.batchSize { flush() }
-    }
-
-    package func send(_ bytes: [UInt8], to peer: SocketAddress) {
-        bytes.withUnsafeBytes { send($0, to: peer) }
     }
 
     /// Sends the queued datagrams. A datagram that cannot be sent is dropped and counted, which is
@@ -110,9 +106,8 @@ private final class DatagramBatchBuffer {
         UnsafeRawBufferPointer(start: bytes + index * size, count: Int(datagrams[index].length))
     }
 
-    func fill(_ index: Int, with source: UnsafeRawBufferPointer, peer: SocketAddress) {
-        UnsafeMutableRawBufferPointer(start: bytes + index * size, count: source.count)
-            .copyMemory(from: source)
+    func fill(_ index: Int, with source: [UInt8], peer: SocketAddress) {
+        (bytes + index * size).update(from: source, count: source.count)
         datagrams[index].peer = peer.cAddress
         datagrams[index].length = UInt32(source.count)
     }
