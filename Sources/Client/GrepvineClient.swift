@@ -62,7 +62,10 @@ public final class GrepvineClient: Sendable {
     ///   called before, `notRunning` if the client was shut down, or `unavailable` if its thread or
     ///   event loop fails.
     public func run() async throws {
-        try beginRun()
+        guard lifecycle.beginRun() else {
+            throw GrepvineError.notApplied(.alreadyRunning, "run() can be called only once")
+        }
+        if !lifecycle.isStarted { try start() }
         let lifecycle = lifecycle
         let failure = await withTaskCancellationHandler {
             await lifecycle.wait()
@@ -86,12 +89,6 @@ public final class GrepvineClient: Sendable {
     /// The topology that the client last received; nil before the first, and with a proxy.
     var knownTopology: Topology? { (try? lifecycle.dispatcher())?.sharedTopology.withLock { $0 } }
 
-    private func beginRun() throws(GrepvineError) {
-        guard lifecycle.beginRun() else {
-            throw GrepvineError.notApplied(.alreadyRunning, "run() can be called only once")
-        }
-        if !lifecycle.isStarted { try start() }
-    }
 }
 
 /// Starts a client, passes it to `body`, and shuts it down when `body` returns or throws.
@@ -212,6 +209,13 @@ extension GrepvineClient {
     func backOff(_ exponent: Int) async throws {
         let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(512))
         try await Task.sleep(for: backoff.delay(doublings: exponent).jittered(by: 1))
+    }
+
+    /// Sends the request that closes a stream, without waiting for the node. An error is ignored: a
+    /// stopped client has closed the connection, and so the stream.
+    func closeStream(with request: Request, on connection: UInt64, timeout: Duration? = nil) {
+        let timeout = timeout ?? configuration.timeout
+        _ = try? submit(request, to: .connection(connection), timeout: timeout, isInternal: true)
     }
 
     /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.

@@ -133,10 +133,7 @@ package final class FeedReader {
 
     private func close() {
         guard let (number, connection) = stream.take() else { return }
-        // The error is ignored: a stopped client has closed the connection, and thus the stream.
-        _ = try? client.submit(
-            .changesCancel(stream: number), to: .connection(connection),
-            timeout: client.configuration.timeout, isInternal: true)
+        client.closeStream(with: .changesCancel(stream: number), on: connection)
     }
 }
 

@@ -26,10 +26,7 @@ package struct RequestChannel: Sendable {
     /// Closes the open stream, without waiting for the node.
     package mutating func close() {
         guard let (cancel, connection) = stream.take() else { return }
-        // The error is ignored: a stopped client has closed the connection, and so the stream.
-        _ = try? client.submit(
-            cancel, to: .connection(connection), timeout: client.configuration.timeout,
-            isInternal: true)
+        client.closeStream(with: cancel, on: connection)
     }
 
     private func route(_ request: Request) -> (PendingCall.Target, timeout: Duration?) {

@@ -167,12 +167,7 @@ private final class GrepExecution: AsyncIteratorProtocol {
     private func close() {
         if case .fetching(let call) = state { client.cancel(call) }
         state = .ended
-        guard let (number, connection) = stream else { return }
-        stream = nil
-        // The error is ignored: a stopped client has closed the connection, which closes the
-        // stream.
-        _ = try? client.submit(
-            .grepCancel(stream: number), to: .connection(connection), timeout: timeout,
-            isInternal: true)
+        guard let (number, connection) = stream.take() else { return }
+        client.closeStream(with: .grepCancel(stream: number), on: connection, timeout: timeout)
     }
 }
