@@ -35,19 +35,16 @@ struct Feed<Update: Hashable & Sendable>: AsyncSequence, Sendable {
     let update: @Sendable (ChangeEvent) -> Update?
 
     /// Creates an iterator. Each iterator reads the feed from its start.
-    func makeAsyncIterator() -> Iterator { Iterator(self) }
+    func makeAsyncIterator() -> Iterator {
+        Iterator(update: update, reader: FeedReader(client, query, retryFor: retryFor))
+    }
 
     /// An iterator over a feed. Discarding it closes the stream on the node.
     struct Iterator: AsyncIteratorProtocol {
-        private let update: @Sendable (ChangeEvent) -> Update?
+        let update: @Sendable (ChangeEvent) -> Update?
         /// The source of batches; nil after an error.
-        private var reader: FeedReader?
-        private var pending: ArraySlice<Element> = []
-
-        fileprivate init(_ feed: Feed) {
-            update = feed.update
-            reader = FeedReader(feed.client, feed.query, retryFor: feed.retryFor)
-        }
+        var reader: FeedReader?
+        var pending: ArraySlice<Element> = []
 
         /// Waits for the next event. Returns nil only after an error, which ends the feed.
         mutating func next(isolation actor: isolated (any Actor)?) async throws -> Element? {

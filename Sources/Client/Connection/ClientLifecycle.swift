@@ -21,12 +21,7 @@ final class ClientLifecycle: @unchecked Sendable {
     var isStarted: Bool { lock.withLock { if case .idle = state { false } else { true } } }
 
     /// Records a call to `run()`. Returns true only the first time.
-    func beginRun() -> Bool {
-        lock.withLock {
-            defer { hasRun = true }
-            return !hasRun
-        }
-    }
+    func beginRun() -> Bool { lock.withLock { !exchange(&hasRun, with: true) } }
 
     func start(
         _ configuration: GrepvineClientConfiguration, _ instruments: ClientInstruments?,
@@ -41,7 +36,7 @@ final class ClientLifecycle: @unchecked Sendable {
         do throws(SocketError) {
             dispatcher = try ClientEventLoop(configuration, tls: tls, nearCache: nearCache)
             dispatcher.instruments = instruments
-            reporter = try instruments?.makeReporter { nearCache?.statistics }
+            reporter = try instruments?.makeReporter(nearCache: nearCache)
         } catch {
             throw GrepvineError.notApplied(.unavailable, "cannot start the client: \(error)")
         }
@@ -108,8 +103,7 @@ final class ClientLifecycle: @unchecked Sendable {
         flights.shutDown()
         let waiting = lock.withLock {
             state = .ended(failure)
-            defer { waiters = [] }
-            return waiters
+            return exchange(&waiters, with: [])
         }
         for waiter in waiting { waiter.resume(returning: failure) }
     }

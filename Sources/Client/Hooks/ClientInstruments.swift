@@ -67,14 +67,11 @@ final class ClientInstruments: Sendable {
     }
 
     /// Returns a reporter that is not started yet, or nil if only a tracer is set.
-    ///
-    /// - Parameter nearCache: Returns the near cache's statistics, or nil if there is none.
-    func makeReporter(nearCache: @escaping @Sendable () -> GrepvineNearCacheStatistics?)
-        throws(SocketError) -> HookReporter?
-    {
+    func makeReporter(nearCache: SharedNearCache?) throws(SocketError) -> HookReporter? {
         guard let queue = try reports?.get() else { return nil }
         refreshLogLevels()
-        return try HookReporter(self, queue: queue, nearCache: nearCache)
+        return HookReporter(
+            instruments: self, queue: queue, nearCache: nearCache, finished: try Wakeup())
     }
 
     /// Asks the logger which levels are enabled. The event loop must not call this method.

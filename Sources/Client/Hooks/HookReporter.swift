@@ -4,25 +4,15 @@ import Synchronization
 
 /// The thread that calls a client's logger and metrics recorder. It holds no lock while it does,
 /// and nothing but `stop` waits for it.
-final class HookReporter: Sendable {
+struct HookReporter: Sendable {
     /// The longest time for which a stopping client waits for its hooks.
     private static let flushTimeout = Duration.seconds(1)
 
-    private let instruments: ClientInstruments
-    private let queue: Mailbox<ClientInstruments.Report>
-    private let nearCache: @Sendable () -> GrepvineNearCacheStatistics?
+    let instruments: ClientInstruments
+    let queue: Mailbox<ClientInstruments.Report>
+    let nearCache: SharedNearCache?
     /// Signalled when the thread has delivered its last report.
-    private let finished: Wakeup
-
-    init(
-        _ instruments: ClientInstruments, queue: Mailbox<ClientInstruments.Report>,
-        nearCache: @escaping @Sendable () -> GrepvineNearCacheStatistics?
-    ) throws(SocketError) {
-        self.instruments = instruments
-        self.queue = queue
-        self.nearCache = nearCache
-        finished = try Wakeup()
-    }
+    let finished: Wakeup
 
     /// Starts the thread. Returns false if the system cannot create one.
     func start() -> Bool { WorkerThread.detach("grepvine-hooks") { [self] in run() } }
@@ -79,6 +69,6 @@ final class HookReporter: Sendable {
         }
         guard let metrics else { return }
         metrics.set(.connections, to: instruments.connections.load(ordering: .relaxed))
-        if let statistics = nearCache() { metrics.record(statistics) }
+        if let statistics = nearCache?.statistics { metrics.record(statistics) }
     }
 }
