@@ -25,12 +25,7 @@ extension ClientEventLoop {
             let result = Result { () throws(SocketError) in try Resolver.resolve(address) }
             _ = resolutions.post(DNSResolution(token: token, result: result))
         }
-        if !isStarted {
-            fail(
-                link,
-                GrepvineError.notApplied(
-                    .unavailable, "\(address): cannot start a DNS resolver thread"))
-        }
+        if !isStarted { fail(link, Self.unreachable(link, "cannot start a DNS resolver thread")) }
     }
 
     func handleResolution(_ resolution: DNSResolution) {
@@ -202,11 +197,9 @@ extension ClientEventLoop {
     }
 
     private func backoff(_ failures: Int) -> Duration {
-        Backoff(
-            from: configuration.reconnectDelay.lowerBound,
-            to: configuration.reconnectDelay.upperBound
-        )
-        .delay(doublings: failures - 1).jittered(by: 0.5, using: &random)
+        let range = configuration.reconnectDelay
+        let backoff = Backoff(from: range.lowerBound, to: range.upperBound)
+        return backoff.delay(doublings: failures - 1).jittered(by: 0.5, using: &random)
     }
 
     private static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"
@@ -378,7 +371,9 @@ extension ClientEventLoop {
         case (.handshaking, .welcome):
             handleWelcome(link, unsafe try HandshakeWelcome(decoding: body))
         case (.handshaking, .rejected):
-            fail(link, Self.rejection(link, unsafe try HandshakeRejection(decoding: body).failure))
+            var failure = unsafe try HandshakeRejection(decoding: body).failure
+            failure.message = "\(link.address) rejected the handshake: \(failure.message)"
+            fail(link, failure)
         case (.ready, .response):
             let response = unsafe try Response(decoding: body)
             recordClusterTime(header.clock)
@@ -439,9 +434,7 @@ extension ClientEventLoop {
         updateMemberLinks()
         // Calls that wait for an unresponsive node may now have an alternative.
         checkLiveness(at: now)
-        let queued = link.queue
-        link.queue = []
-        for call in queued {
+        for call in exchange(&link.queue, with: []) {
             call.stage = .unrouted
             send(call, on: link)
         }
@@ -496,11 +489,6 @@ extension ClientEventLoop {
                 + " (\(topology.clusterID))")
     }
 
-    private static func rejection(_ link: NodeLink, _ failure: GrepvineError) -> GrepvineError {
-        var failure = failure
-        failure.message = "\(link.address) rejected the handshake: \(failure.message)"
-        return failure
-    }
 }
 
 /// Detects nodes that are hung, dead or cut off, and moves calls away from them

@@ -184,16 +184,12 @@ final class ClientEventLoop: @unchecked Sendable {
 
     private func drainMailboxes() {
         wakeup.clear()
-        var lookups: [DNSResolution] = []
-        resolutions.drain(into: &lookups)
-        for resolution in lookups { handleResolution(resolution) }
+        for resolution in resolutions.takeAll() { handleResolution(resolution) }
         routeBacklog()
         submissions.drain(into: &backlog)
         // Route submissions first, so that a call is known before its cancellation is handled.
         routeBacklog()
-        var cancelled: [PendingCall] = []
-        cancellations.drain(into: &cancelled)
-        for call in cancelled { handleCancellation(call) }
+        for call in cancellations.takeAll() { handleCancellation(call) }
     }
 
     /// The estimated current cluster time; nil before the first reply.
@@ -252,8 +248,7 @@ final class ClientEventLoop: @unchecked Sendable {
         submissions.close()
         cancellations.close()
         resolutions.close()
-        var posted: [PendingCall] = []
-        submissions.drain(into: &posted)
+        let posted = submissions.takeAll()
         for call in posted + backlog + topologyWaiters { finish(call, failure) }
         for fanOut in fanOuts.all {
             if let call = fanOut.call {

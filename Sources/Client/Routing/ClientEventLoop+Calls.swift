@@ -30,7 +30,12 @@ extension ClientEventLoop {
         if needsTopology(call) { return awaitTopology(call) }
         resolveLocalQuorum(of: call)
         if tryFanOut(call) { return }
-        if case .connection(let token) = call.target { return route(call, onConnection: token) }
+        if case .connection(let token) = call.target {
+            if let link = linksByToken[token], link.state == .ready {
+                return enqueue(call, on: link)
+            }
+            return refuse(call, .disconnected, "the connection of the stream was closed")
+        }
         guard let link = selectLink(for: call) else { return finish(call, finalFailure(call)) }
         enqueue(call, on: link)
     }
@@ -47,21 +52,12 @@ extension ClientEventLoop {
         }
     }
 
-    private func route(_ call: PendingCall, onConnection token: UInt64) {
-        if let link = linksByToken[token], link.state == .ready { return enqueue(call, on: link) }
-        finish(
-            call, GrepvineError.notApplied(.disconnected, "the connection of the stream was closed")
-        )
-    }
-
     private func enqueue(_ call: PendingCall, on link: NodeLink) {
         guard call.isInternal || link.load < configuration.maxInFlight else {
-            return finish(
-                call,
-                GrepvineError.notApplied(
-                    .overloaded,
-                    "\(link.load) calls are in flight to \(link.address), the limit is"
-                        + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
+            return refuse(
+                call, .overloaded,
+                "\(link.load) calls are in flight to \(link.address), the limit is"
+                    + " \(configuration.maxInFlight) (maxInFlight); nothing was sent")
         }
         wake(at: call.deadline)
         guard link.state != .ready else { return send(call, on: link) }
@@ -89,20 +85,16 @@ extension ClientEventLoop {
         request.encode(into: &writer)
         let size = FrameHeader.size + writer.count
         guard size <= configuration.maxFrame else {
-            return finish(
-                call,
-                GrepvineError.notApplied(
-                    .tooLarge,
-                    "the request is \(size) bytes, the limit is \(configuration.maxFrame) "
-                        + "(maxFrame); nothing was sent"))
+            return refuse(
+                call, .tooLarge,
+                "the request is \(size) bytes, the limit is \(configuration.maxFrame) "
+                    + "(maxFrame); nothing was sent")
         }
         guard connection.output.count + size <= connection.outputLimit else {
-            return finish(
-                call,
-                GrepvineError.notApplied(
-                    .overloaded,
-                    "the output buffer for \(link.address) is full"
-                        + " (\(connection.output.count) bytes); nothing was sent"))
+            return refuse(
+                call, .overloaded,
+                "the output buffer for \(link.address) is full"
+                    + " (\(connection.output.count) bytes); nothing was sent")
         }
         lastRequestID += 1
         call.sendCount += 1
@@ -210,12 +202,16 @@ extension ClientEventLoop {
 
     /// Fails a call whose task was cancelled. A write that was already sent may have been applied.
     func handleCancellation(_ call: PendingCall) {
-        var failure = GrepvineError.taskCancelled
         switch call.stage {
-        case .sent where !call.isRead, .fannedOut where !call.isRead: failure = failure.indefinite
-        default: break
+        case .sent where !call.isRead, .fannedOut where !call.isRead:
+            finish(call, GrepvineError.taskCancelled.indefinite)
+        default: finish(call, GrepvineError.taskCancelled)
         }
-        finish(call, failure)
+    }
+
+    /// Fails a call that has not been sent.
+    private func refuse(_ call: PendingCall, _ code: GrepvineError.Code, _ message: String) {
+        finish(call, GrepvineError.notApplied(code, message))
     }
 
     func finish(_ call: PendingCall, _ failure: GrepvineError) {
@@ -463,12 +459,10 @@ extension ClientEventLoop {
     /// topology afterwards.
     private func awaitTopology(_ call: PendingCall, first: GrepvineAddress? = nil) {
         guard topologyWaiters.count < configuration.maxInFlight else {
-            return finish(
-                call,
-                GrepvineError.notApplied(
-                    .overloaded,
-                    "\(topologyWaiters.count) calls are waiting for the topology, the limit is"
-                        + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
+            return refuse(
+                call, .overloaded,
+                "\(topologyWaiters.count) calls are waiting for the topology, the limit is"
+                    + " \(configuration.maxInFlight) (maxInFlight); nothing was sent")
         }
         wake(at: call.deadline)
         call.stage = .awaitingTopology
@@ -509,8 +503,7 @@ extension ClientEventLoop {
     private func handleRefreshResult(_ result: Result<Response, GrepvineError>) {
         refreshCall = nil
         refreshNotBefore = topology == nil ? now : now + Self.refreshInterval
-        let waiting = topologyWaiters
-        topologyWaiters = []
+        let waiting = exchange(&topologyWaiters, with: [])
         for call in waiting { call.stage = .unrouted }
         switch result {
         case .success(.topology(let fetched)):
@@ -534,9 +527,7 @@ extension ClientEventLoop {
         }
         let code =
             code == .timedOut || code == .disconnected ? GrepvineError.Code.unreachable : code
-        for call in waiting {
-            finish(call, GrepvineError.notApplied(code, "no topology: \(cause)"))
-        }
+        for call in waiting { refuse(call, code, "no topology: \(cause)") }
     }
 
     /// Installs a topology if it is newer, has other addresses or belongs to another cluster.
@@ -558,7 +549,6 @@ extension ClientEventLoop {
         updateMemberLinks()
         for link in Array(links.values) { removeIfUnused(link) }
         // A client whose only node has left needs another one to tell it of later changes.
-        guard hasOutsideConnection else { return }
-        connectIdle(memberLinks)
+        if hasOutsideConnection { connectIdle(memberLinks) }
     }
 }

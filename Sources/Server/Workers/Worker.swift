@@ -124,12 +124,3 @@ extension MatchThread {
         }
     }
 }
-
-extension Mailbox {
-    /// Removes and returns the pending messages.
-    func takeAll() -> [Message] {
-        var batch: [Message] = []
-        drain(into: &batch)
-        return batch
-    }
-}

@@ -60,6 +60,10 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
         lock.unlock()
     }
 
+    /// Removes and returns the pending messages.
+    @inlinable
+    package func takeAll() -> [Message] { lock.withLock { exchange(&messages, with: []) } }
+
     /// Whether `close` has been called.
     package var hasClosed: Bool {
         lock.lock()
