@@ -6,8 +6,8 @@
 /// One file of the folder `ui`. Its pointers are valid for the life of the process.
 typedef struct {
     const char *_Nonnull name;
-    const uint8_t *_Nonnull bytes;
-    size_t size;
+    /// The contents in UTF-8, with a null terminator.
+    const uint8_t *_Nonnull text;
 } grepvine_console_file;
 
 size_t grepvine_console_file_count(void);

@@ -6,7 +6,6 @@ enum WebConsole {
     static let files = [String: [UInt8]](
         uniqueKeysWithValues: (0..<grepvine_console_file_count()).map { index in
             let file = grepvine_console_file_at(index)
-            let bytes = UnsafeBufferPointer(start: file.bytes, count: file.size)
-            return (String(cString: file.name), Array(bytes))
+            return (String(cString: file.name), Array(String(cString: file.text).utf8))
         })
 }
