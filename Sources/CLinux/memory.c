@@ -2,7 +2,6 @@
 #include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -85,8 +84,6 @@ static void handle_sigbus(int number) {
 }
 
 void grepvine_install_sigbus_handler(void) {
-    struct sigaction action;
-    memset(&action, 0, sizeof action);
-    action.sa_handler = handle_sigbus;
+    struct sigaction action = {.sa_handler = handle_sigbus};
     sigaction(SIGBUS, &action, NULL);
 }

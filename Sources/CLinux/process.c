@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <signal.h>
 #include <spawn.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 
@@ -23,10 +22,8 @@ static volatile pid_t child_pid;
 static void defer_signal(int signal) { deferred_signal = signal; }
 
 void grepvine_defer_signals(void) {
-    struct sigaction action, previous;
-    memset(&action, 0, sizeof action);
-    action.sa_handler = defer_signal;
-    action.sa_flags = SA_RESTART | SA_RESETHAND;
+    struct sigaction action = {.sa_handler = defer_signal, .sa_flags = SA_RESTART | SA_RESETHAND};
+    struct sigaction previous;
     for (size_t index = 0; index < sizeof forwarded / sizeof *forwarded; index++)
         if (sigaction(forwarded[index], NULL, &previous) == 0 && previous.sa_handler != SIG_IGN)
             sigaction(forwarded[index], &action, NULL);
@@ -56,10 +53,7 @@ int64_t grepvine_spawn_process(char *const *argv) {
     posix_spawnattr_destroy(&attributes);
     if (error) return -error;
     child_pid = process;
-    struct sigaction action;
-    memset(&action, 0, sizeof action);
-    action.sa_handler = forward_signal;
-    action.sa_flags = SA_RESTART;
+    struct sigaction action = {.sa_handler = forward_signal, .sa_flags = SA_RESTART};
     for (size_t index = 0; index < sizeof forwarded / sizeof *forwarded; index++)
         sigaction(forwarded[index], &action, NULL);
     return process;
