@@ -408,12 +408,8 @@ extension ClientEventLoop {
             return handleResponse(call, response, from: link)
         }
         // The call has already ended, but a stream that it opened on the node must be closed.
-        guard link.abandonedOpens.remove(id) != nil else { return }
-        let cancel: Request
-        switch response {
-        case .hits(let batch) where batch.summary == nil: cancel = .grepCancel(stream: batch.stream)
-        case .changes(let batch): cancel = .changesCancel(stream: batch.stream)
-        default: return
+        guard link.abandonedOpens.remove(id) != nil, let cancel = response.cancellation else {
+            return
         }
         backlog.append(
             PendingCall(

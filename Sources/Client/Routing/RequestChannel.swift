@@ -15,7 +15,8 @@ package struct RequestChannel: Sendable {
         do {
             let reply = try await client.reply(to: request, from: target, timeout: timeout)
             let response = try reply.response()
-            stream = Self.cancellation(after: request, response).map { ($0, reply.connection) }
+            stream = response.cancellation.map { ($0, reply.connection) }
+            if case .changesCancel = request { stream = nil }
             return response
         } catch {
             close()
@@ -42,12 +43,14 @@ package struct RequestChannel: Sendable {
         }
     }
 
-    /// Returns the request that closes the stream which a response leaves open, if there is one.
-    private static func cancellation(after request: Request, _ response: Response) -> Request? {
-        switch (request, response) {
-        case (.changesCancel, _): nil
-        case (_, .hits(let batch)) where batch.summary == nil: .grepCancel(stream: batch.stream)
-        case (_, .changes(let batch)): .changesCancel(stream: batch.stream)
+}
+
+extension Response {
+    /// The request that closes the stream which this response leaves open, if there is one.
+    var cancellation: Request? {
+        switch self {
+        case .hits(let batch) where batch.summary == nil: .grepCancel(stream: batch.stream)
+        case .changes(let batch): .changesCancel(stream: batch.stream)
         default: nil
         }
     }
