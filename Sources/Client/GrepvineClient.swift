@@ -62,11 +62,11 @@ public final class GrepvineClient: Sendable {
     ///   called before, `notRunning` if the client was shut down, or `unavailable` if its thread or
     ///   event loop fails.
     public func run() async throws {
+        let lifecycle = lifecycle
         guard lifecycle.beginRun() else {
             throw GrepvineError.notApplied(.alreadyRunning, "run() can be called only once")
         }
         if !lifecycle.isStarted { try start() }
-        let lifecycle = lifecycle
         let failure = await withTaskCancellationHandler {
             await lifecycle.wait()
         } onCancel: {
@@ -88,7 +88,6 @@ public final class GrepvineClient: Sendable {
 
     /// The topology that the client last received; nil before the first, and with a proxy.
     var knownTopology: Topology? { (try? lifecycle.dispatcher())?.sharedTopology.withLock { $0 } }
-
 }
 
 /// Starts a client, passes it to `body`, and shuts it down when `body` returns or throws.

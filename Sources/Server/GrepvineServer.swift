@@ -925,7 +925,6 @@ extension GrepvineServer {
         let syncAge: Duration? = withDisk { $0.checkProgress(now: now.instant) }
         node.context.metrics.disk?.syncAge = syncAge ?? .zero
     }
-
 }
 
 /// Hands the node's finished spans to the configuration's `spanSink`.

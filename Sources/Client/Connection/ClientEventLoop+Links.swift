@@ -484,7 +484,6 @@ extension ClientEventLoop {
                 + " client is connected to cluster \"\(topology.cluster)\""
                 + " (\(topology.clusterID))")
     }
-
 }
 
 /// Detects nodes that are hung, dead or cut off, and moves calls away from them

@@ -42,7 +42,6 @@ package struct RequestChannel: Sendable {
         default: return (.anyNode(first: nil), nil)
         }
     }
-
 }
 
 extension Response {

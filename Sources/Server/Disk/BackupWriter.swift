@@ -102,7 +102,6 @@ package struct BackupManifest: Hashable, Sendable {
 
     package static let fileName = "manifest"
     static let formatLine = "grepvine-backup 1"
-
 }
 
 extension BackupManifest {

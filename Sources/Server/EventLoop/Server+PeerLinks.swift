@@ -329,7 +329,6 @@ extension GrepvineServer {
 /// Fault injection on the traffic between this node and its peers. It is inactive without
 /// `--enable-chaos`, and is never applied to client connections.
 extension GrepvineServer {
-
     /// Executes a client's request to show, set or remove faults.
     func perform(_ request: ChaosRequest) -> Response {
         do throws(GrepvineError) {
@@ -385,7 +384,6 @@ extension GrepvineServer {
         }
         return ChaosReport(rules: rules, counts: faultFilter.counts)
     }
-
 }
 
 /// Timers of fault injection.
