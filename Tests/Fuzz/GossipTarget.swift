@@ -74,7 +74,7 @@ enum GossipTarget: FuzzTarget {
             .duplicateNode(nonce: 1, established: true, firstBootEpoch: 1),
         ]
         let others =
-            streams.map { [Framing.stream.rawValue] + $0.encoded() }
+            streams.map { [Framing.stream.rawValue] + $0.wireBytes }
             + messages.map { [Framing.encrypted.rawValue] + GossipSender().body($0) }
             + [[Framing.none.rawValue] + GossipSender().ping]
         return [FuzzInput.seed(200, recorded)] + recorded.map { FuzzInput.seed(0, [$0]) }

@@ -225,7 +225,7 @@ struct CodecTests {
         "every stream message round-trips; truncation and trailing bytes are rejected",
         arguments: streams)
     func streamRoundTrip(_ message: GossipStreamMessage) {
-        let bytes = message.encoded()
+        let bytes = message.wireBytes
         #expect(GossipStreamMessage(bytes[...]) == message)
         for count in bytes.indices { #expect(GossipStreamMessage(bytes[..<count]) == nil) }
         #expect(GossipStreamMessage((bytes + [0])[...]) == nil)
@@ -239,7 +239,7 @@ struct CodecTests {
         var effects: [GossipEffect] = []
         for _ in 0..<Self.rounds {
             var bytes = Self.streams[Int.random(in: 0..<Self.streams.count, using: &generator)]
-                .encoded()
+                .wireBytes
             for _ in 0..<Int.random(in: 0...3, using: &generator) {
                 let index = Int.random(in: bytes.indices, using: &generator)
                 bytes[index] = UInt8.random(in: .min ... .max, using: &generator)

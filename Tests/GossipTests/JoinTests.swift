@@ -96,10 +96,10 @@ func encoded(
     writer.write(TestNetwork.id(sender).high)
     writer.write(TestNetwork.id(sender).low)
     writer.write(bootEpoch)
-    message.encode(into: &writer)
+    message.write(to: &writer)
     writer.write(UInt8(updates.count))
-    for update in updates { update.encode(into: &writer) }
+    for update in updates { update.write(to: &writer) }
     writer.write(UInt8(broadcasts.count))
-    for broadcast in broadcasts { broadcast.encode(into: &writer) }
+    for broadcast in broadcasts { broadcast.write(to: &writer) }
     return writer.bytes
 }

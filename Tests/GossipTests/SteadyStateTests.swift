@@ -1,7 +1,8 @@
 import GrepvineDistCore
-import GrepvineGossip
 import TestSupport
 import Testing
+
+@testable import GrepvineGossip
 
 @Suite("Steady state and dissemination")
 struct SteadyStateTests {

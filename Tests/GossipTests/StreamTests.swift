@@ -50,7 +50,7 @@ struct StreamTests {
         network.connectStreams()
         var update = Self.update(2, incarnation: 0)
         update.state.liveness = .dead
-        let bytes = GossipStreamMessage.updates([update], wanted: []).encoded()
+        let bytes = GossipStreamMessage.updates([update], wanted: []).wireBytes
         network.with(0) { node, now, effects in
             #expect(
                 node.receive(

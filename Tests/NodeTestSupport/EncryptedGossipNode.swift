@@ -112,7 +112,7 @@ struct GossipSender {
         writer.write(Self.id.high)
         writer.write(Self.id.low)
         writer.write(bootEpoch)
-        message.encode(into: &writer)
+        message.write(to: &writer)
         writer.write(UInt8(0))
         writer.write(UInt8(0))
         writer.write(zeroes: padding)

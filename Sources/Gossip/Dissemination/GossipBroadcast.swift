@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The type tag of a user broadcast. Members also forward kinds that they do not recognise.
-package struct BroadcastKind: RawRepresentable, Hashable, Sendable {
+package struct BroadcastKind: RawRepresentable, Hashable, Sendable, WireValue {
     package let rawValue: UInt8
 
     /// Returns nil unless `rawValue` is below `GossipLimit.broadcastKinds`.
@@ -19,7 +19,7 @@ package struct BroadcastKind: RawRepresentable, Hashable, Sendable {
 /// A best-effort user message from one node to all others, piggybacked on gossip. A newer broadcast
 /// of the same origin and kind replaces an older one in transit (rule S5). Delivery is neither
 /// ordered nor acknowledged; a sender that needs certainty must repeat the broadcast.
-package struct GossipBroadcast: Hashable, Sendable {
+package struct GossipBroadcast: Hashable, Sendable, WireValue {
     package var origin: MemberIdentity
     package var kind: BroadcastKind
     /// The origin's broadcast counter, which starts at 1 in each boot epoch.
@@ -27,30 +27,18 @@ package struct GossipBroadcast: Hashable, Sendable {
     /// At most `GossipLimit.maxBroadcastSize` bytes.
     package var payload: [UInt8]
 
-    package init(origin: MemberIdentity, kind: BroadcastKind, sequence: UInt64, payload: [UInt8]) {
-        self.origin = origin
-        self.kind = kind
-        self.sequence = sequence
-        self.payload = payload
+    package func write(to body: inout ByteWriter) {
+        origin.write(to: &body)
+        body.write(kind.rawValue)
+        body.write(sequence)
+        body.write(uint16Prefixed: payload)
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.write(origin.id)
-        writer.write(origin.bootEpoch)
-        writer.write(kind.rawValue)
-        writer.write(sequence)
-        writer.write(uint16Prefixed: payload)
-    }
-
-    package init?(from reader: inout ByteReader) {
-        guard let id = reader.readNodeID(), let bootEpoch = reader.readCounter(),
-            let kind = reader.readUInt8().flatMap(BroadcastKind.init(rawValue:)),
-            let sequence = reader.readCounter(), let payload = reader.readUInt16Prefixed(),
-            payload.count <= GossipLimit.maxBroadcastSize
-        else { return nil }
-        self.init(
-            origin: MemberIdentity(id: id, bootEpoch: bootEpoch), kind: kind, sequence: sequence,
-            payload: Array(payload))
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(
+            origin: body.read(), kind: body.read(), sequence: body.readCounter(),
+            payload: body.readList(
+                count: body.read(UInt16.self), upTo: GossipLimit.maxBroadcastSize))
     }
 }
 

@@ -5,7 +5,7 @@ package import GrepvineDistCore
 /// (rule S2).
 ///
 /// Merging updates is commutative and idempotent: any order and any repetition give the same view.
-package struct MembershipUpdate: Hashable, Sendable {
+package struct MembershipUpdate: Hashable, Sendable, WireValue {
     package var id: NodeID
     /// The member's name. Name and address do not change within a boot epoch.
     package var name: String
@@ -32,7 +32,7 @@ package struct MembershipUpdate: Hashable, Sendable {
     private static let metadataFlag: UInt8 = 0x80
     private static let livenesses: [MemberStatus.Liveness] = [.alive, .suspect, .dead, .left]
 
-    package func encode(into writer: inout ByteWriter) {
+    package func write(to writer: inout ByteWriter) {
         writer.write(state.liveness.rank | (versionedMetadata == nil ? 0 : Self.metadataFlag))
         writer.write(id)
         writer.write(state.bootEpoch)
@@ -52,30 +52,27 @@ package struct MembershipUpdate: Hashable, Sendable {
         }
     }
 
-    package init?(from reader: inout ByteReader) {
-        guard let flags = reader.readUInt8(),
-            let liveness = Self.livenesses.first(where: { $0.rank == flags & ~Self.metadataFlag }),
-            let id = reader.readNodeID(),
-            let bootEpoch = reader.readCounter(), let incarnation = reader.readCounter(),
-            let name = reader.readText(limit: GossipLimit.maxMemberNameLength),
-            let host = reader.readText(limit: GossipLimit.maxHostLength),
-            let port = reader.readUInt16(),
-            let accusers = liveness == .suspect ? Self.readAccusers(&reader) : []
-        else { return nil }
-        self.init(
-            id: id, name: name, address: GrepvineAddress(host: host, port: port),
-            state: MemberState(bootEpoch: bootEpoch, incarnation: incarnation, liveness: liveness),
-            accusers: accusers)
-        guard flags & Self.metadataFlag != 0 else { return }
-        guard let version = reader.readCounter(), let blob = reader.readUInt16Prefixed(),
-            let metadata = MemberMetadata(blob)
-        else { return nil }
-        versionedMetadata = VersionedMetadata(version: version, metadata: metadata)
-    }
-
-    private static func readAccusers(_ reader: inout ByteReader) -> [NodeID]? {
-        reader.readList(count: reader.readUInt8(), upTo: GossipLimit.maxAccusers) {
-            $0.readNodeID()
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        let flags = try body.read(UInt8.self)
+        guard let liveness = livenesses.first(where: { $0.rank == flags & ~metadataFlag }) else {
+            throw MalformedMessage()
         }
+        let id = try body.read(NodeID.self)
+        let state = try MemberState(
+            bootEpoch: body.readCounter(), incarnation: body.readCounter(), liveness: liveness)
+        let name = try body.readText(limit: GossipLimit.maxMemberNameLength)
+        let address = try GrepvineAddress(
+            host: body.readText(limit: GossipLimit.maxHostLength), port: body.read(UInt16.self))
+        var update = Self(id: id, name: name, address: address, state: state)
+        if liveness == .suspect {
+            let count = try body.read(UInt8.self)
+            update.accusers = try body.readList(count: count, upTo: GossipLimit.maxAccusers)
+        }
+        guard flags & metadataFlag != 0 else { return update }
+        let version = try body.readCounter()
+        let length = Int(try body.read(UInt16.self))
+        let metadata = try body.read(count: length) { MemberMetadata([UInt8](copying: $0)[...]) }
+        update.versionedMetadata = VersionedMetadata(version: version, metadata: metadata)
+        return update
     }
 }

@@ -2,7 +2,9 @@ package import GrepvineDistCore
 
 /// A node's id and boot epoch, which together identify one run of the node (rule S1). Both are
 /// persisted before the node sends anything; the boot epoch increases with every start.
-package struct MemberIdentity: Hashable, Sendable {
+package struct MemberIdentity: Hashable, Sendable, WireStruct {
+    package static let layout = WireLayout(Self.init(id:bootEpoch:), \.id, \.bootEpoch)
+
     package var id: NodeID
     package var bootEpoch: UInt64
 
@@ -10,6 +12,8 @@ package struct MemberIdentity: Hashable, Sendable {
         self.id = id
         self.bootEpoch = bootEpoch
     }
+
+    package var isValid: Bool { bootEpoch <= GossipLimit.maxCounter }
 }
 
 /// A member's boot epoch, incarnation and liveness. Of two conflicting states the greater wins

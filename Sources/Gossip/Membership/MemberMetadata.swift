@@ -124,10 +124,27 @@ extension ByteReader {
         guard let bytes = readUInt8Prefixed(), bytes.count <= limit else { return nil }
         return String(validating: bytes, as: UTF8.self)
     }
+}
 
-    /// Reads a boot epoch, incarnation or version; nil if it exceeds `GossipLimit.maxCounter`.
-    mutating func readCounter() -> UInt64? {
-        guard let counter = readUInt64(), counter <= GossipLimit.maxCounter else { return nil }
-        return counter
+extension RawSpan {
+    /// Reads a length-prefixed string, which must be valid UTF-8 of at most `limit` bytes.
+    mutating func readText(limit: Int) throws(MalformedMessage) -> String {
+        let length: Int = try read(UInt8.self) { Int($0) <= limit ? Int($0) : nil }
+        return try read(count: length) { String(validating: [UInt8](copying: $0), as: UTF8.self) }
+    }
+
+    /// Reads a boot epoch, incarnation or version, which must not exceed `GossipLimit.maxCounter`.
+    mutating func readCounter() throws(MalformedMessage) -> UInt64 {
+        try read(UInt64.self) { $0 <= GossipLimit.maxCounter ? $0 : nil }
+    }
+
+    /// Reads `count` elements, which must be at most `limit`.
+    mutating func readList<Element: WireValue>(count: some BinaryInteger, upTo limit: Int = .max)
+        throws(MalformedMessage) -> [Element]
+    {
+        guard count <= limit else { throw MalformedMessage() }
+        var list: [Element] = []
+        while list.count < count { list.append(try read(Element.self)) }
+        return list
     }
 }

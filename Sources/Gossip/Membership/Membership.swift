@@ -991,9 +991,8 @@ package struct Membership: Sendable {
         _ broadcasts: PacketSection = PacketSection(capacity: 0), paddedTo minimum: Int = 0
     ) -> [UInt8] {
         var writer = ByteWriter(capacity: configuration.maxPacketSize)
-        writer.write(id)
-        writer.write(localMember.state.bootEpoch)
-        message.encode(into: &writer)
+        identity.write(to: &writer)
+        message.write(to: &writer)
         updates.write(into: &writer)
         broadcasts.write(into: &writer)
         writer.write(zeroes: max(0, minimum - envelope.overhead - writer.bytes.count))
@@ -1045,12 +1044,12 @@ package struct Membership: Sendable {
             guard let index = table.index(of: topic.id) else { return .taken }
             guard !updates.isFull else { return .full }
             let update = table.peers[index].makeUpdate(withMetadata: topic.kind == .metadata)
-            return updates.add { update.encode(into: &$0) } ? .taken : .skipped
+            return updates.add(update) ? .taken : .skipped
         }
         var userBroadcasts = PacketSection(capacity: capacity - updates.bytes.count)
         broadcasts.send(limit: transmissions) { broadcast in
             guard !userBroadcasts.isFull else { return .full }
-            return userBroadcasts.add { broadcast.encode(into: &$0) } ? .taken : .skipped
+            return userBroadcasts.add(broadcast) ? .taken : .skipped
         }
         invariant(
             updates.bytes.count + userBroadcasts.bytes.count <= max(0, capacity), rule: "S5",
@@ -1074,7 +1073,7 @@ package struct Membership: Sendable {
         guard peer.liveness != .alive, peer.state.bootEpoch > 0,
             peer.liveness != .suspect || configuration.lifeguard.contains(.buddy)
         else { return }
-        updates.add { peer.makeUpdate(withMetadata: false).encode(into: &$0) }
+        updates.add(peer.makeUpdate(withMetadata: false))
     }
 
     /// Runs a gossip round if one is due, sending queued updates and broadcasts to a few random
@@ -1230,7 +1229,7 @@ extension Membership {
         pulls.add(pull)
         let message = GossipMessage.pull(nonce: pull.nonce, after: cursor)
         var own = PacketSection(capacity: .max)
-        own.add { localMember.makeUpdate(withMetadata: true).encode(into: &$0) }
+        own.add(localMember.makeUpdate(withMetadata: true))
         let size = configuration.maxPacketSize
         let datagram = envelope.wrap(body(message, own, paddedTo: size))
         emit(datagram, message, to: address, limit: size)
@@ -1246,7 +1245,7 @@ extension Membership {
         var last = after
         var next: NodeID?
         for peer in table.peers[first...] where peer.id != after && shouldSync(peer, now: now) {
-            guard updates.add({ peer.makeUpdate(withMetadata: true).encode(into: &$0) }) else {
+            guard updates.add(peer.makeUpdate(withMetadata: true)) else {
                 next = last
                 break
             }
@@ -1347,7 +1346,7 @@ extension Membership {
     }
 
     mutating func stream(_ message: GossipStreamMessage, to peer: NodeID) {
-        let bytes = message.encoded()
+        let bytes = message.wireBytes
         statistics.sent.count(kind: 0, bytes: bytes.count)
         pending.append(.stream(bytes, to: peer))
     }
@@ -1612,10 +1611,10 @@ struct PacketSection {
 
     /// Appends an item. Returns false, and appends nothing, if the item does not fit.
     @discardableResult
-    mutating func add(_ encode: (inout ByteWriter) -> Void) -> Bool {
+    mutating func add(_ value: some WireValue) -> Bool {
         guard count < .max, bytes.count < capacity else { return false }
         var item = ByteWriter(capacity: 128)
-        encode(&item)
+        value.write(to: &item)
         guard bytes.count + item.bytes.count <= capacity else { return false }
         bytes.append(contentsOf: item.bytes)
         count += 1

@@ -76,7 +76,7 @@ package struct GossipDatagramFraming: Sendable {
         var writer = ByteWriter(capacity: 48)
         writer.write(Self.magic)
         writer.write(Format.heartbeat.rawValue)
-        heartbeat.encode(into: &writer)
+        heartbeat.write(to: &writer)
         writer.write(checksum(ofHeartbeat: writer.bytes[...]))
         return writer.bytes
     }
@@ -86,9 +86,9 @@ package struct GossipDatagramFraming: Sendable {
     }
 
     private func unwrapHeartbeat(_ content: ArraySlice<UInt8>, _ checksum: UInt32?) -> Contents {
-        var reader = ByteReader(content.dropFirst(5))
+        let body = content.dropFirst(5)
         guard checksum == self.checksum(ofHeartbeat: content),
-            let heartbeat = Heartbeat(from: &reader)
+            let heartbeat = unsafe Heartbeat(wireBytes: body.span.bytes)
         else { return .corrupt }
         return .heartbeat(heartbeat)
     }

@@ -40,48 +40,31 @@ package struct GossipDatagram: Hashable, Sendable {
 }
 
 extension GossipDatagram {
-    package init?(_ body: ArraySlice<UInt8>) {
-        var reader = ByteReader(body)
-        guard let id = reader.readNodeID(), let bootEpoch = reader.readCounter(),
-            let message = GossipMessage(from: &reader),
-            let updates = reader.readList(count: reader.readUInt8(), MembershipUpdate.init(from:)),
-            let broadcasts = reader.readList(count: reader.readUInt8(), GossipBroadcast.init(from:))
-        else { return nil }
-        self.init(
-            sender: MemberIdentity(id: id, bootEpoch: bootEpoch), message: message,
-            updates: updates,
-            broadcasts: broadcasts)
+    package init?(_ bytes: ArraySlice<UInt8>) {
+        var body = unsafe bytes.span.bytes
+        let datagram = try? GossipDatagram(
+            sender: body.read(), message: body.read(),
+            updates: body.readList(count: body.read(UInt8.self)),
+            broadcasts: body.readList(count: body.read(UInt8.self)))
+        guard let datagram else { return nil }
+        self = datagram
     }
 }
 
-extension GossipMessage {
-    package func encode(into writer: inout ByteWriter) {
-        writer.write(kind)
+extension GossipMessage: WireValue {
+    package func write(to body: inout ByteWriter) {
         switch self {
-        case .ping(let nonce, let target, let digest):
-            writer.write(nonce)
-            writer.write(target)
-            writer.write(digest)
+        case .ping(let nonce, let target, let digest): body.write(case: kind, nonce, target, digest)
         case .ack(let nonce, let digest, let healthy):
-            writer.write(nonce)
-            writer.write(digest)
-            writer.write(healthy ? UInt8(1) : 0)
-        case .pingRequest(let nonce, let target):
-            writer.write(nonce)
-            writer.write(target)
-        case .relayedAck(let nonce, let healthy):
-            writer.write(nonce)
-            writer.write(healthy ? UInt8(1) : 0)
-        case .nack(let nonce): writer.write(nonce)
+            body.write(case: kind, nonce, digest, healthy)
+        case .pingRequest(let nonce, let target): body.write(case: kind, nonce, target)
+        case .relayedAck(let nonce, let healthy): body.write(case: kind, nonce, healthy)
+        case .nack(let nonce): body.write(case: kind, nonce)
         case .duplicateNode(let nonce, let established, let firstBootEpoch):
-            writer.write(nonce)
-            writer.write(established ? UInt8(1) : 0)
-            writer.write(firstBootEpoch)
+            body.write(case: kind, nonce, established, firstBootEpoch)
         case .pull(let nonce, let cursor), .table(let nonce, let cursor):
-            writer.write(nonce)
-            writer.write(cursor == nil ? UInt8(0) : 1)
-            if let cursor { writer.write(cursor) }
-        case .gossip, .reject: break
+            body.write(case: kind, nonce, cursor)
+        case .gossip, .reject: body.write(case: kind)
         }
     }
 
@@ -100,46 +83,21 @@ extension GossipMessage {
         }
     }
 
-    package init?(from reader: inout ByteReader) {
-        guard let kind = reader.readUInt8() else { return nil }
-        switch kind {
-        case 5: self = .gossip
-        case 8: self = .reject
-        case 1...7, 9, 10:
-            guard let nonce = reader.readUInt64() else { return nil }
-            self.init(kind: kind, nonce: nonce, from: &reader)
-        default: return nil
-        }
-    }
-
-    private init?(kind: UInt8, nonce: UInt64, from reader: inout ByteReader) {
-        switch kind {
-        case 1:
-            guard let target = reader.readNodeID(), let digest = reader.readUInt64()
-            else { return nil }
-            self = .ping(nonce: nonce, target: target, digest: digest)
-        case 2:
-            guard let digest = reader.readUInt64(), let healthy = reader.readFlag()
-            else { return nil }
-            self = .ack(nonce: nonce, digest: digest, healthy: healthy)
-        case 3:
-            guard let target = reader.readNodeID() else { return nil }
-            self = .pingRequest(nonce: nonce, target: target)
-        case 4:
-            guard let healthy = reader.readFlag() else { return nil }
-            self = .relayedAck(nonce: nonce, healthy: healthy)
-        case 9: self = .nack(nonce: nonce)
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 1: try .ping(nonce: body.read(), target: body.read(), digest: body.read())
+        case 2: try .ack(nonce: body.read(), digest: body.read(), healthy: body.read())
+        case 3: try .pingRequest(nonce: body.read(), target: body.read())
+        case 4: try .relayedAck(nonce: body.read(), healthy: body.read())
+        case 5: .gossip
+        case 6: try .pull(nonce: body.read(), after: body.read(NodeID?.self))
+        case 7: try .table(nonce: body.read(), next: body.read(NodeID?.self))
+        case 8: .reject
+        case 9: try .nack(nonce: body.read())
         case 10:
-            guard let established = reader.readFlag(), let firstBootEpoch = reader.readCounter()
-            else { return nil }
-            self = .duplicateNode(
-                nonce: nonce, established: established, firstBootEpoch: firstBootEpoch)
-        default:
-            guard let more = reader.readFlag() else { return nil }
-            let cursor = more ? reader.readNodeID() : nil
-            guard more == (cursor != nil) else { return nil }
-            self =
-                kind == 6 ? .pull(nonce: nonce, after: cursor) : .table(nonce: nonce, next: cursor)
+            try .duplicateNode(
+                nonce: body.read(), established: body.read(), firstBootEpoch: body.readCounter())
+        default: throw MalformedMessage()
         }
     }
 }

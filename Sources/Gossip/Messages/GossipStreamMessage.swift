@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 /// A membership message sent over the TCP stream between two members: a fallback probe when UDP
 /// fails, or a step of a state sync (rule S5).
-package enum GossipStreamMessage: Hashable, Sendable {
+package enum GossipStreamMessage: Hashable, Sendable, WireValue {
     case probe(nonce: UInt64)
     case probeAck(nonce: UInt64, healthy: Bool)
     /// Starts a state sync with the digest of each bucket of the sender's member table.
@@ -15,7 +15,9 @@ package enum GossipStreamMessage: Hashable, Sendable {
     case updates([MembershipUpdate], wanted: [NodeID])
 
     /// A member's id and fingerprint, as compared during a state sync.
-    package struct Entry: Hashable, Sendable {
+    package struct Entry: Hashable, Sendable, WireStruct {
+        package static let layout = WireLayout(Self.init(id:fingerprint:), \.id, \.fingerprint)
+
         package var id: NodeID
         /// A hash of the member's id, state and metadata version.
         package var fingerprint: UInt64
@@ -31,87 +33,42 @@ package enum GossipStreamMessage: Hashable, Sendable {
     package static let buckets = 64
     /// The soft limit of an encoded message, in bytes. The last update added may exceed it.
     package static let maxSize = 256 << 10
+    /// Longer lists are rejected, because no member table is that large.
+    private static let maxListLength = 1 << 14
 
-    package func encoded() -> [UInt8] {
-        var writer = ByteWriter(capacity: 64)
+    package func write(to body: inout ByteWriter) {
         switch self {
-        case .probe(let nonce):
-            writer.write(UInt8(1))
-            writer.write(nonce)
-        case .probeAck(let nonce, let healthy):
-            writer.write(UInt8(2))
-            writer.write(nonce)
-            writer.write(healthy ? UInt8(1) : 0)
+        case .probe(let nonce): body.write(case: 1, nonce)
+        case .probeAck(let nonce, let healthy): body.write(case: 2, nonce, healthy)
         case .compare(let digests):
-            writer.write(UInt8(3))
-            for digest in digests { writer.write(digest) }
-        case .differ(let buckets, let entries):
-            writer.write(UInt8(4))
-            writer.write(buckets)
-            writer.write(UInt32(entries.count))
-            for entry in entries {
-                writer.write(entry.id)
-                writer.write(entry.fingerprint)
-            }
-        case .updates(let updates, let wanted):
-            writer.write(UInt8(5))
-            writer.write(UInt32(updates.count))
-            for update in updates { update.encode(into: &writer) }
-            writer.write(UInt32(wanted.count))
-            for id in wanted { writer.write(id) }
+            body.write(case: 3)
+            for digest in digests { body.write(digest) }
+        case .differ(let buckets, let entries): body.write(case: 4, buckets, entries)
+        case .updates(let updates, let wanted): body.write(case: 5, updates, wanted)
         }
-        return writer.bytes
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 1: try .probe(nonce: body.read())
+        case 2: try .probeAck(nonce: body.read(), healthy: body.read())
+        case 3: try .compare(digests: body.readList(count: buckets))
+        case 4:
+            try .differ(
+                buckets: body.read(),
+                entries: body.readList(count: body.read(UInt32.self), upTo: maxListLength))
+        case 5:
+            try .updates(
+                body.readList(count: body.read(UInt32.self), upTo: maxListLength),
+                wanted: body.readList(count: body.read(UInt32.self), upTo: maxListLength))
+        default: throw MalformedMessage()
+        }
     }
 
     /// Decodes a message; nil unless the bytes are exactly one valid message. Safe for arbitrary
     /// input, and reserves no memory from untrusted counts.
     package init?(_ bytes: ArraySlice<UInt8>) {
-        var reader = ByteReader(bytes)
-        guard let message = Self(from: &reader), reader.remaining == 0 else { return nil }
+        guard let message = unsafe Self(wireBytes: bytes.span.bytes) else { return nil }
         self = message
-    }
-
-    private init?(from reader: inout ByteReader) {
-        switch reader.readUInt8() {
-        case 1:
-            guard let nonce = reader.readUInt64() else { return nil }
-            self = .probe(nonce: nonce)
-        case 2:
-            guard let nonce = reader.readUInt64(), let flag = reader.readFlag() else { return nil }
-            self = .probeAck(nonce: nonce, healthy: flag)
-        case 3:
-            let digests = (0..<Self.buckets).compactMap { _ in reader.readUInt64() }
-            guard digests.count == Self.buckets else { return nil }
-            self = .compare(digests: digests)
-        case 4:
-            guard let buckets = reader.readUInt64(),
-                let entries = reader.readList(Entry.init(from:))
-            else { return nil }
-            self = .differ(buckets: buckets, entries: entries)
-        case 5:
-            guard let updates = reader.readList(MembershipUpdate.init(from:)),
-                let wanted = reader.readList({ $0.readNodeID() })
-            else { return nil }
-            self = .updates(updates, wanted: wanted)
-        default: return nil
-        }
-    }
-}
-
-extension GossipStreamMessage.Entry {
-    fileprivate init?(from reader: inout ByteReader) {
-        guard let id = reader.readNodeID(), let fingerprint = reader.readUInt64()
-        else { return nil }
-        self.init(id: id, fingerprint: fingerprint)
-    }
-}
-
-extension ByteReader {
-    /// Reads a four-byte count and that many elements. Counts above 16,384 are rejected, because no
-    /// member table is that large.
-    fileprivate mutating func readList<Element>(
-        _ read: (inout ByteReader) -> Element?
-    ) -> [Element]? {
-        readList(count: readUInt32(), upTo: 1 << 14, read)
     }
 }

@@ -5,7 +5,7 @@ package import GrepvineDistCore
 /// epoch and, in an ack, the sender's id, which the nonce implies.
 ///
 /// Full datagrams are sent instead when updates are queued or the ping's target is not alive.
-package enum Heartbeat: Hashable, Sendable {
+package enum Heartbeat: Hashable, Sendable, WireValue {
     case ping(sender: NodeID, nonce: UInt64, target: UInt32, digest: UInt64)
     /// An ack from a member that is able to serve connections.
     case ack(nonce: UInt64, digest: UInt64)
@@ -17,36 +17,22 @@ package enum Heartbeat: Hashable, Sendable {
         return UInt32(truncatingIfNeeded: folded ^ folded >> 32)
     }
 
-    func encode(into writer: inout ByteWriter) {
+    package func write(to body: inout ByteWriter) {
         switch self {
         case .ping(let sender, let nonce, let target, let digest):
-            writer.write(UInt8(1))
-            writer.write(sender)
-            writer.write(nonce)
-            writer.write(target)
-            writer.write(digest)
-        case .ack(let nonce, let digest):
-            writer.write(UInt8(2))
-            writer.write(nonce)
-            writer.write(digest)
+            body.write(case: 1, sender, nonce, target, digest)
+        case .ack(let nonce, let digest): body.write(case: 2, nonce, digest)
         }
     }
 
-    /// Decodes a heartbeat; nil if the bytes are malformed or have trailing data.
-    init?(from reader: inout ByteReader) {
-        switch reader.readUInt8() {
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
         case 1:
-            guard let sender = reader.readNodeID(), let nonce = reader.readUInt64(),
-                let target = reader.readUInt32(), let digest = reader.readUInt64()
-            else { return nil }
-            self = .ping(sender: sender, nonce: nonce, target: target, digest: digest)
-        case 2:
-            guard let nonce = reader.readUInt64(), let digest = reader.readUInt64()
-            else { return nil }
-            self = .ack(nonce: nonce, digest: digest)
-        default: return nil
+            try .ping(
+                sender: body.read(), nonce: body.read(), target: body.read(), digest: body.read())
+        case 2: try .ack(nonce: body.read(), digest: body.read())
+        default: throw MalformedMessage()
         }
-        guard reader.remaining == 0 else { return nil }
     }
 }
 
