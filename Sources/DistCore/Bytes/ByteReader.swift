@@ -49,30 +49,6 @@ package struct ByteReader: Sendable {
         return read(count: Int(count))
     }
 
-    package mutating func readUInt16Prefixed() -> ArraySlice<UInt8>? {
-        guard let count = readUInt16() else { return nil }
-        return read(count: Int(count))
-    }
-
-    /// Reads a byte that must be 0 or 1.
-    package mutating func readFlag() -> Bool? {
-        guard let byte = readUInt8(), byte <= 1 else { return nil }
-        return byte == 1
-    }
-
-    /// Reads `count` elements. Returns nil if the count is nil or above `limit`, or `read` fails.
-    package mutating func readList<Element>(
-        count: (some BinaryInteger)?, upTo limit: Int = .max, _ read: (inout ByteReader) -> Element?
-    ) -> [Element]? {
-        guard let count, count <= limit else { return nil }
-        var list: [Element] = []
-        while list.count < count {
-            guard let element = read(&self) else { return nil }
-            list.append(element)
-        }
-        return list
-    }
-
     @inline(__always)
     private mutating func read<Number: FixedWidthInteger>() -> Number? {
         let size = Number.bitWidth / 8

@@ -1,8 +1,10 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("The byte reader")
-struct ByteReaderTests {
+@testable import GrepvineGossip
+
+@Suite("Lists in gossip messages")
+struct ListDecodingTests {
     @Test(
         "a list is read only if it is complete, valid and within its limit",
         arguments: [
@@ -10,8 +12,8 @@ struct ByteReaderTests {
             ([3, 1, 1, 1], nil),
         ] as [([UInt8], [Bool]?)])
     func list(_ bytes: [UInt8], _ expected: [Bool]?) {
-        var reader = ByteReader(bytes)
-        let flags = reader.readList(count: reader.readUInt8(), upTo: 2) { $0.readFlag() }
+        var body = bytes.span.bytes
+        let flags: [Bool]? = try? body.readList(count: body.read(UInt8.self), upTo: 2)
         #expect(flags == expected)
     }
 }
