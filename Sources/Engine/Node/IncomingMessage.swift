@@ -36,7 +36,8 @@ struct IncomingMessage {
     @discardableResult
     func deliver(to node: Node) -> Bool { (try? dispatch(to: node)) != nil }
 
-    private func decode<Message: DecodablePeerMessage>(_: Message.Type) throws(Malformed) -> Message
+    private func decode<Message: DecodablePeerMessage>(_: Message.Type = Message.self)
+        throws(Malformed) -> Message
     {
         precondition(Message.kind == kind, "\(kind) is decoded as \(Message.self)")
         guard let message = local == nil ? Message(decoding: body.bytes) : local as? Message else {
@@ -51,243 +52,192 @@ struct IncomingMessage {
     }
 
     private func dispatch(to node: Node) throws(Malformed) {
+        let context = node.context
+        let replica = node.replica
         switch kind {
         case .write: try deliverWrite(to: node)
         case .writeReply: try deliverWriteReply(to: node)
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body) else { throw Malformed() }
-            node.replica.receiveRead(
-                of: key, prepare: nil, wantsValue: wantsValue, envelope, node.context)
+            replica.receiveRead(of: key, prepare: nil, wantsValue: wantsValue, envelope, context)
         case .projectedRead:
-            node.replica.receive(try decode(ProjectedReadMessage.self), envelope, node.context)
+            replica.receive(try decode(ProjectedReadMessage.self), envelope, context)
         case .readReply:
             node.reads.handleReadReply(
-                try decode(ReadReplyMessage.self).reply, of: request, from: sender, node.context,
-                node.replica)
-        case .topologyPull: node.context.sendTopology(to: sender)
+                try decode(ReadReplyMessage.self).reply, of: request, from: sender, context, replica
+            )
+        case .topologyPull: context.sendTopology(to: sender)
         case .topology: try deliverTopology(to: node)
         case .partialFrame:
-            guard let index = node.context.peers.position(of: sender) else { return }
-            node.context.recordDelivery(at: index)
+            guard let index = context.peers.position(of: sender) else { return }
+            context.recordDelivery(at: index)
         case .merkleCompare:
             let message = try decode(MerkleCompareMessage.self)
             // Nodes in different epochs may disagree on the partitions that they share.
-            guard epoch == node.context.epoch else { return }
-            node.antiEntropy.handleCompare(
-                message, request, from: sender, node.context, node.replica)
+            guard epoch == context.epoch else { return }
+            node.antiEntropy.handleCompare(message, request, from: sender, context, replica)
         case .merkleCompareReply:
             let message = try decode(MerkleCompareReplyMessage.self)
-            guard epoch == node.context.epoch else { return }
-            node.antiEntropy.handleCompareReply(
-                message, request, from: sender, node.context, node.replica)
+            guard epoch == context.epoch else { return }
+            node.antiEntropy.handleCompareReply(message, request, from: sender, context, replica)
         case .pull: try deliverPull(to: node)
         case .pullReply:
-            node.recovery.handlePullReply(body, request, from: sender, node.context, node.replica)
+            node.recovery.handlePullReply(body, request, from: sender, context, replica)
         case .sketch:
-            node.antiEntropy.handleSketch(
-                try decode(SketchMessage.self), request, from: sender, node.context, node.replica)
+            node.antiEntropy.handleSketch(try decode(), request, from: sender, context, replica)
         case .sketchReply:
             node.antiEntropy.handleSketchReply(
-                try decode(SketchReplyMessage.self), request, from: sender, node.context,
-                node.replica)
+                try decode(), request, from: sender, context, replica)
         case .fetch:
-            node.antiEntropy.handleFetch(
-                try decode(AntiEntropyFetchMessage.self), request, from: sender, node.context,
-                node.replica)
+            node.antiEntropy.handleFetch(try decode(), request, from: sender, context, replica)
         case .fetchReply:
-            node.antiEntropy.handleFetchReply(
-                body, request, from: sender, node.context, node.replica)
+            node.antiEntropy.handleFetchReply(body, request, from: sender, context, replica)
         case .grepOpen:
             let now = node.now.instant
             let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
             node.greps.handleGrepOpen(
-                try decode(GrepOpenMessage.self), request, from: sender, epoch: epoch,
-                budget: budget, node.context, node.replica)
-        case .grepNext:
-            node.greps.handleGrepNext(
-                try decode(GrepNextMessage.self), request, from: sender, node.context)
-        case .grepCancel:
-            node.greps.handleGrepCancel(request, from: sender, node.context)
+                try decode(), request, from: sender, epoch: epoch, budget: budget, context, replica)
+        case .grepNext: node.greps.handleGrepNext(try decode(), request, from: sender, context)
+        case .grepCancel: node.greps.handleGrepCancel(request, from: sender, context)
         case .grepBatch:
             node.greps.handleGrepBatch(
-                try decode(GrepBatchMessage.self), of: SearchID(request), from: sender,
-                epoch: epoch, node.context, node.replica)
+                try decode(), of: SearchID(request), from: sender, epoch: epoch, context, replica)
         case .keys:
             node.keyspaceQueries.handleKeys(
-                try decode(KeyspaceQueryMessage.self), request, from: sender, epoch: epoch,
-                node.context, node.replica)
+                try decode(), request, from: sender, epoch: epoch, context, replica)
         case .keysReply:
             node.keyspaceQueries.handleKeysReply(
-                try decode(KeyspaceQueryResult.self), KeyspaceStepID(request), from: sender,
-                epoch: epoch,
-                node.context, node.replica)
+                try decode(), KeyspaceStepID(request), from: sender, epoch: epoch, context, replica)
         case .keyringState:
-            node.keyring.handleKeyringState(
-                try decode(KeyringStateMessage.self), request, from: sender, node.context)
+            node.keyring.handleKeyringState(try decode(), request, from: sender, context)
         case .keyringOffer:
-            node.keyring.handleKeyringOffer(body.bytes, request, from: sender, node.context)
+            node.keyring.handleKeyringOffer(body.bytes, request, from: sender, context)
         case .membership: try deliverMembership(to: node)
         case .offer:
             node.antiEntropy.handleOffer(
-                try decode(AntiEntropyOfferMessage.self), request, from: sender, node.context,
-                node.replica)
+                try decode(AntiEntropyOfferMessage.self), request, from: sender, context, replica)
         case .watermark:
             let reply = WatermarkReplyMessage(node.watermark)
-            _ = node.context.send(reply, request, to: sender)
+            _ = context.send(reply, request, to: sender)
         case .watermarkReply:
             node.tombstoneGC.handleWatermarkReply(
-                try decode(WatermarkReplyMessage.self), request, from: sender, node.context,
-                node.replica)
+                try decode(), request, from: sender, context, replica)
         case .horizonPropose:
             let message = try decode(HorizonProposeMessage.self)
-            guard node.context.admits(epoch: epoch, for: message.partition),
-                !node.replica.moves.delaysPurge(of: message.partition, node.context)
+            guard context.admits(epoch: epoch, for: message.partition),
+                !replica.moves.delaysPurge(of: message.partition, context)
             else { return }
-            node.tombstoneGC.handlePropose(
-                message, request, from: sender, node.context, node.replica)
+            node.tombstoneGC.handlePropose(message, request, from: sender, context, replica)
         case .horizonAck:
-            node.tombstoneGC.handleAck(
-                try decode(HorizonAckMessage.self), request, from: sender, node.context,
-                node.replica)
+            node.tombstoneGC.handleAck(try decode(), request, from: sender, context, replica)
         case .horizonSynced:
             node.tombstoneGC.handleSynced(
                 try decode(HorizonSyncedMessage.self).partition, request, from: sender)
         case .horizonStable:
             let message = try decode(HorizonStableMessage.self)
-            node.replica.completePurgeRound(
-                message.partition, upTo: message.limit, node.context)
-        case .evict: try require(node.replica.handleEvict(body, from: sender, node.context))
-        case .readReport: try require(node.peerBatches.handleReadReport(body, node.replica))
-        case .roomRequest:
-            node.replica.makeRoom(try decode(RoomRequestMessage.self), for: sender, node.context)
-        case .lostValue: node.replica.evict(try decode(LostValueMessage.self), node.context)
+            replica.completePurgeRound(message.partition, upTo: message.limit, context)
+        case .evict: try require(replica.handleEvict(body, from: sender, context))
+        case .readReport: try require(node.peerBatches.handleReadReport(body, replica))
+        case .roomRequest: replica.makeRoom(try decode(), for: sender, context)
+        case .lostValue: replica.evict(try decode(LostValueMessage.self), context)
         case .valueRequest:
-            node.restorer.handle(
-                try decode(ValueRequestMessage.self), envelope, node.context, node.replica)
-        case .valueReply:
-            try require(node.restorer.handleReply(body, envelope, node.context, node.replica))
-        case .behind:
-            node.antiEntropy.handleBehind(
-                try decode(ReplicaBehindMessage.self), node.context, node.replica)
+            node.restorer.handle(try decode(ValueRequestMessage.self), envelope, context, replica)
+        case .valueReply: try require(node.restorer.handleReply(body, envelope, context, replica))
+        case .behind: node.antiEntropy.handleBehind(try decode(), context, replica)
         case .memberReport: try deliverMemberReport(to: node)
         case .clock: deliverClockRequest(to: node)
-        case .clockReply:
-            node.clockSync.handleClockReply(
-                try decode(ClockReplyMessage.self), envelope, node.context, node.replica)
+        case .clockReply: node.clockSync.handleClockReply(try decode(), envelope, context, replica)
         case .prepare:
             guard let (promise, key) = PaxosPrepareMessage.decode(body) else { throw Malformed() }
-            node.replica.receiveRead(
-                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, node.context)
+            replica.receiveRead(
+                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, context)
         case .prepareRejected:
-            node.reads.fail(
-                .refused(.conflict), of: request, from: sender, node.context, node.replica)
+            node.reads.fail(.refused(.conflict), of: request, from: sender, context, replica)
         case .promiseRelease:
-            try require(node.peerBatches.handleReleases(body.bytes, node.context, node.replica))
+            try require(node.peerBatches.handleReleases(body.bytes, context, replica))
         case .forwardReply:
             node.atomicCommands.handleForwardReply(
                 try decode(ForwardCommandReplyMessage.self).response, of: request, from: sender,
-                node.context, node.replica)
-        case .flush:
-            node.flushes.handleFlush(
-                try decode(FlushMessage.self), request, from: sender, node.context, node.replica)
-        case .flushReply:
-            node.flushes.handleFlushReply(
-                try decode(FlushReplyMessage.self), envelope, node.context, node.replica)
-        case .publish:
-            node.pubSub.handlePublish(
-                try decode(PublishMessage.self), request, from: sender, node.context)
-        case .pubSubStatus:
-            node.pubSub.handleStatus(
-                try decode(PubSubStatusMessage.self), from: sender, node.context, node.replica)
+                context, replica)
+        case .flush: node.flushes.handleFlush(try decode(), request, from: sender, context, replica)
+        case .flushReply: node.flushes.handleFlushReply(try decode(), envelope, context, replica)
+        case .publish: node.pubSub.handlePublish(try decode(), request, from: sender, context)
+        case .pubSubStatus: node.pubSub.handleStatus(try decode(), from: sender, context, replica)
         case .publishReply:
-            node.pubSub.handlePublishReply(
-                try decode(PublishReplyMessage.self), request, from: sender, node.context)
+            node.pubSub.handlePublishReply(try decode(), request, from: sender, context)
         case .writeBatch:
             try require(
                 node.peerBatches.handleWriteBatch(
-                    body, from: sender, epoch: epoch, node.context, node.replica))
+                    body, from: sender, epoch: epoch, context, replica))
         case .writeBatchReply:
             try require(
-                node.writes.handleWriteBatchReply(
-                    body.bytes, from: sender, node.context, node.replica))
+                node.writes.handleWriteBatchReply(body.bytes, from: sender, context, replica))
         case .versionBatch:
             try require(
-                node.peerBatches.handleReadBatch(
-                    body, from: sender, epoch: epoch, node.context, node.replica))
+                node.peerBatches.handleReadBatch(body, from: sender, epoch: epoch, context, replica)
+            )
         case .versionBatchReply:
             try require(
-                node.reads.handleVersionBatchReply(
-                    body.bytes, from: sender, node.context, node.replica)
-            )
+                node.reads.handleVersionBatchReply(body.bytes, from: sender, context, replica))
         case .subscribers:
-            node.pubSub.handleSubscribers(
-                try decode(SubscribersMessage.self), request, from: sender, node.context)
+            node.pubSub.handleSubscribers(try decode(), request, from: sender, context)
         case .subscribersReply:
-            node.pubSub.handleSubscribersReply(
-                try decode(SubscribersReplyMessage.self), request, from: sender, node.context)
+            node.pubSub.handleSubscribersReply(try decode(), request, from: sender, context)
         case .readBatch:
             try require(
                 node.peerBatches.handleReadBatch(
-                    body, wantingValues: true, from: sender, epoch: epoch, node.context,
-                    node.replica))
+                    body, wantingValues: true, from: sender, epoch: epoch, context, replica))
         case .readBatchReply:
-            try require(
-                node.reads.handleReadBatchReply(body, from: sender, node.context, node.replica))
+            try require(node.reads.handleReadBatchReply(body, from: sender, context, replica))
         case .outcomeQuery:
-            let reply = node.replica.handleOutcomeQuery(
-                try decode(ForwardedCommandOutcomeQuery.self), for: sender, epoch: epoch,
-                node.context)
-            _ = node.context.send(reply, request, to: sender)
+            let reply = replica.handleOutcomeQuery(
+                try decode(), for: sender, epoch: epoch,
+                context)
+            _ = context.send(reply, request, to: sender)
         case .outcomeReply:
             node.atomicCommands.handleOutcomeReply(
-                try decode(OutcomeReply.self), of: request, from: sender, node.context,
-                node.replica)
+                try decode(), of: request, from: sender, context, replica)
         case .spaceQuery:
-            node.replica.compress(toFit: try decode(SpaceQueryMessage.self).need)
-            let reply = SpaceReplyMessage(free: node.replica.freeSpace)
-            _ = node.context.send(reply, request, to: sender)
+            replica.compress(toFit: try decode(SpaceQueryMessage.self).need)
+            let reply = SpaceReplyMessage(free: replica.freeSpace)
+            _ = context.send(reply, request, to: sender)
         case .spaceReply:
             node.transactions.handleFreeSpace(
                 try decode(SpaceReplyMessage.self).free, of: sender,
-                for: TransactionID(rawValue: request), node.context,
-                node.replica)
+                for: TransactionID(rawValue: request), context, replica)
         case .transactionProgress:
             let message = try decode(TransactionProgressMessage.self)
-            node.promiseResolver.recordProgress(of: message.transaction, by: sender, node.context)
+            node.promiseResolver.recordProgress(of: message.transaction, by: sender, context)
         case .chunksPinned:
-            node.replica.pinnedChunks.pin(
+            replica.pinnedChunks.pin(
                 allChunksOf: try decode(ChunksPinnedMessage.self).collection,
-                now: node.context.now.instant)
+                now: context.now.instant)
         case .rebalanceReport:
-            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, node.context)
-            node.rebalancer.scheduleWake(node.context)
-        case .registerRequest:
-            node.register.handleRequest(try decode(RegisterRequest.self), envelope, node.context)
+            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, context)
+            node.rebalancer.scheduleWake(context)
+        case .registerRequest: node.register.handleRequest(try decode(), envelope, context)
         case .registerReply:
-            node.register.handleReply(try decode(RegisterReply.self), envelope, node.context)
+            node.register.handleReply(try decode(RegisterReply.self), envelope, context)
         case .journalSubscribe:
             node.journalService.subscribe(
-                try decode(JournalSubscribeMessage.self), as: .init(envelope), node.context,
-                node.replica)
+                try decode(JournalSubscribeMessage.self), as: .init(envelope), context, replica)
         case .journalCredit:
             node.journalService.grant(
-                try decode(JournalCreditMessage.self), to: .init(envelope), node.context)
-        case .journalCancel:
-            node.journalService.cancel(.init(envelope), node.context)
+                try decode(JournalCreditMessage.self), to: .init(envelope), context)
+        case .journalCancel: node.journalService.cancel(.init(envelope), context)
         case .journalBatch:
             let message = try decode(JournalBatchMessage.self)
-            node.feeds.recipient(of: request)?.receive(message, envelope, node.context)
+            node.feeds.recipient(of: request)?.receive(message, envelope, context)
         case .journalInspect:
             let reply = node.journalService.inspect(
-                try decode(JournalInspectMessage.self), node.context, node.replica)
-            _ = node.context.send(reply, request, to: sender)
+                try decode(JournalInspectMessage.self), context, replica)
+            _ = context.send(reply, request, to: sender)
         case .journalInspectReply:
             let message = try decode(JournalInspectReply.self)
             node.feeds.recipient(of: request)?.inspection?.receive(message, envelope)
         case .journalActivation:
             node.journalService.activate(
-                for: try decode(JournalActivationMessage.self).remaining, node.context,
-                node.replica)
+                for: try decode(JournalActivationMessage.self).remaining, context, replica)
         case .journalProbe: try deliverJournalProbe(to: node)
         case .journalProbeReply:
             let message = try decode(JournalProbeReply.self)
@@ -295,39 +245,34 @@ struct IncomingMessage {
         case .statusQuery:
             let reply = StatusReplyMessage(
                 response: node.report(try decode(StatusQueryMessage.self).report))
-            _ = node.context.send(reply, request, to: sender)
+            _ = context.send(reply, request, to: sender)
         case .statusReply:
             node.statusQueries.finish(
-                request, try decode(StatusReplyMessage.self).response, node.context)
-        case .jobNotice: node.jobs.handle(try decode(JobNotice.self), node.context)
+                request, try decode(StatusReplyMessage.self).response, context)
+        case .jobNotice: node.jobs.handle(try decode(JobNotice.self), context)
         case .prepareBatch:
             try require(
                 node.peerBatches.handlePrepareBatch(
-                    body, from: sender, epoch: epoch, node.context, node.replica))
+                    body, from: sender, epoch: epoch, context, replica))
         case .acceptBatch:
             try require(
                 node.peerBatches.handleAcceptBatch(
-                    body, from: sender, epoch: epoch, node.context, node.replica))
+                    body, from: sender, epoch: epoch, context, replica))
         case .forwardBatch:
             try require(
                 node.atomicCommands.proposer.handleForwardBatch(
-                    body.bytes, from: sender, node.context, node.replica)
-            )
+                    body.bytes, from: sender, context, replica))
         case .forwardBatchReply:
             try require(
                 node.atomicCommands.handleForwardBatchReply(
-                    body.bytes, from: sender, node.context, node.replica))
+                    body.bytes, from: sender, context, replica))
         case .deltaBatch:
             try require(
                 node.peerBatches.handleDeltaBatch(
-                    body, from: sender, epoch: epoch, node.context, node.replica))
-        case .deltaBaseMissing:
-            node.writes.resend(request, to: sender, node.context, node.replica)
-        case .track:
-            node.holders.handle(
-                try decode(TrackMessage.self), envelope, node.context, node.replica)
-        case .invalidate:
-            node.tracker.handle(try decode(InvalidateMessage.self), envelope, node.context)
+                    body, from: sender, epoch: epoch, context, replica))
+        case .deltaBaseMissing: node.writes.resend(request, to: sender, context, replica)
+        case .track: node.holders.handle(try decode(TrackMessage.self), envelope, context, replica)
+        case .invalidate: node.tracker.handle(try decode(InvalidateMessage.self), envelope, context)
         }
     }
 
