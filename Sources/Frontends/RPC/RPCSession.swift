@@ -331,7 +331,7 @@ package struct RPCSession {
             (isAuthenticated, decoder) = (true, FrameDecoder(limit: FrameHeader.maxFrameSize))
             announcedEpoch = welcome.epoch
             peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)
-        case .failure(let error): reject(error.rejection, header.requestID, output: &output)
+        case .failure(let rejection): reject(rejection, header.requestID, output: &output)
         }
     }
 

@@ -161,7 +161,7 @@ extension NodeContext {
     /// Validates the hello of an incoming connection and returns the welcome or the rejection.
     package func handleHello(
         _ hello: HandshakeHello, from address: String, isPersistent: Bool
-    ) -> Result<HandshakeWelcome, HandshakeError> {
+    ) -> Result<HandshakeWelcome, HandshakeRejection> {
         if let rejection = rejection(of: hello) {
             if hello.role == .node, hello.cluster == configuration.cluster,
                 rejection.failure.code == .wrongCluster
@@ -174,7 +174,7 @@ extension NodeContext {
                     "caller": .text(hello.name), "address": .text(address),
                     "reason": .text(rejection.failure.message),
                 ])
-            return .failure(HandshakeError(rejection: rejection))
+            return .failure(rejection)
         }
         if let peer = hello.node { peerConnected(by: peer, hello.bootEpoch) }
         let version =
@@ -230,21 +230,14 @@ extension NodeContext {
                 theirsID: hello.clusterID)
         }
         if let peer = hello.node, !peers.isCurrentBoot(hello.bootEpoch, of: peer) {
-            return HandshakeRejection(
-                GrepvineError.notApplied(
-                    .badRequest,
-                    "handshake rejected: node \(hello.name) is known with a newer boot"
-                        + " epoch, at"
-                        + " \(peers[peer]?.address.description ?? "an unknown address")"))
+            let known = peers[peer]?.address.description ?? "an unknown address"
+            return hello.rejection("is known with a newer boot epoch, at \(known)")
         }
         if let peer = hello.sender, let address = hello.address,
             gossip.isDuplicate(peer, at: address)
         {
-            return HandshakeRejection(
-                GrepvineError.notApplied(
-                    .badRequest,
-                    "handshake rejected: node \(hello.name) has the same id as the connected member"
-                        + " at \(peers[peer.id]?.address.description ?? "another address")"))
+            let known = peers[peer.id]?.address.description ?? "another address"
+            return hello.rejection("has the same id as the connected member at \(known)")
         }
         guard hello.node == id else { return nil }
         let reason =
@@ -252,9 +245,7 @@ extension NodeContext {
             ? "has connected to itself; a peer's address or DNS record leads to this node"
             : "has the same id as node \(configuration.name); give each node its own name or data"
                 + " directory"
-        return HandshakeRejection(
-            GrepvineError.notApplied(
-                .badRequest, "handshake rejected: node \(hello.name) \(reason)"))
+        return hello.rejection(reason)
     }
 
     /// Logs that a peer rejected this node's handshake, with the peer's reason.
@@ -268,9 +259,8 @@ extension HandshakeHello {
     package var sender: MemberIdentity? {
         node.map { MemberIdentity(id: $0, bootEpoch: bootEpoch) }
     }
-}
 
-/// Wraps a handshake rejection as an `Error`, for use in a `Result`.
-package struct HandshakeError: Error {
-    package let rejection: HandshakeRejection
+    fileprivate func rejection(_ reason: String) -> HandshakeRejection {
+        HandshakeRejection(.notApplied(.badRequest, "handshake rejected: node \(name) \(reason)"))
+    }
 }

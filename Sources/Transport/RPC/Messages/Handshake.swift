@@ -95,7 +95,7 @@ package struct HandshakeWelcome: Hashable, Sendable {
 }
 
 /// The reply that rejects a `HandshakeHello` and ends the connection.
-package struct HandshakeRejection: Hashable, Sendable {
+package struct HandshakeRejection: Error, Hashable {
     package var failure: GrepvineError
 
     package init(_ failure: GrepvineError) { self.failure = failure }
