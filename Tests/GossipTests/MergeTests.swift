@@ -39,7 +39,7 @@ struct MergeTests {
     }
 
     static func peer(_ update: MembershipUpdate) -> MemberRecord {
-        MemberRecord(update, now: .start, retry: RetrySchedule(first: .start, delay: .zero))
+        MemberRecord(update, now: .start, retry: RetrySchedule(next: .start, delay: .zero))
     }
 
     @Test("updates merge to the same state in every order of arrival", arguments: 0..<200)

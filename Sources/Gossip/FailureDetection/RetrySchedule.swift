@@ -3,12 +3,7 @@ import GrepvineDistCore
 /// The times at which a dead member is probed: exponential backoff with up to 25% jitter.
 struct RetrySchedule: Hashable, Sendable {
     private(set) var next: Instant
-    private var delay: Duration
-
-    init(first: Instant, delay: Duration) {
-        next = first
-        self.delay = delay
-    }
+    private(set) var delay: Duration
 
     mutating func advance(from now: Instant, upTo limit: Duration, _ random: inout SeededGenerator)
     {

@@ -98,7 +98,7 @@ package struct Membership: Sendable {
             state: MemberState(bootEpoch: identity.bootEpoch, incarnation: 0, liveness: .alive),
             versionedMetadata: VersionedMetadata(version: 1, metadata: metadata))
         table.insert(
-            MemberRecord(update, now: .start, retry: RetrySchedule(first: .start, delay: .zero)))
+            MemberRecord(update, now: .start, retry: RetrySchedule(next: .start, delay: .zero)))
     }
 
     /// Contacts the seeds and starts probing.
@@ -198,7 +198,7 @@ package struct Membership: Sendable {
             // Stagger the first probes of the restored members at 50 per second. In a large
             // cluster, gossip reports on most of them before their probe is due.
             let first = now + .milliseconds(20) * position
-            let retry = RetrySchedule(first: first, delay: configuration.minDeadProbeDelay)
+            let retry = RetrySchedule(next: first, delay: configuration.minDeadProbeDelay)
             insert(MemberRecord(update, now: now, retry: retry))
             if update.state.liveness.isLive { probing.add(update.id, &random) }
         }
@@ -737,7 +737,7 @@ package struct Membership: Sendable {
             pending.append(.rejected(.tableFull(update.id, from: origin.address)))
             return
         }
-        let retry = RetrySchedule(first: now, delay: configuration.minDeadProbeDelay)
+        let retry = RetrySchedule(next: now, delay: configuration.minDeadProbeDelay)
         insert(MemberRecord(update, now: now, retry: retry))
         guard let index = table.index(of: update.id) else {
             invariantFailure(rule: "S2", "member \(update.id) was not remembered")
@@ -784,7 +784,7 @@ package struct Membership: Sendable {
         let peer = table.peers[index]
         guard peer.liveness != old else { return }
         let retry = RetrySchedule(
-            first: now + configuration.minDeadProbeDelay, delay: configuration.minDeadProbeDelay)
+            next: now + configuration.minDeadProbeDelay, delay: configuration.minDeadProbeDelay)
         table.update(index) {
             $0.since = now
             $0.retry = retry

@@ -2,16 +2,12 @@ package import GrepvineDistCore
 import GrepvineGossip
 
 /// How well a member can serve Redis clients, ordered from best to worst.
-package enum MemberAvailability: Int, Comparable {
+package enum MemberAvailability: Comparable {
     case inSync
     /// The member serves requests, but relies on other replicas for data that it has not yet
     /// recovered.
     case recovering
     case unavailable
-
-    package static func < (left: MemberAvailability, right: MemberAvailability) -> Bool {
-        left.rawValue < right.rawValue
-    }
 }
 
 extension NodeContext {

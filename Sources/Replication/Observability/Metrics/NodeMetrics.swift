@@ -125,8 +125,6 @@ package struct NodeMetrics: Sendable {
     package var evictedClients: UInt64 = 0
     package var process = ProcessMetrics()
 
-    package init() {}
-
     mutating func count(write outcome: WriteCoordinator.Outcome) {
         if case .written = outcome { writes += 1 } else { writeFailures += 1 }
     }

@@ -42,22 +42,13 @@ struct ExchangeSnapshot {
     let partitions: PartitionSet
     /// Sorted by entry ID.
     let entries: [AntiEntropyEntry]
-    private var sketch: RatelessIBLTEncoder?
+    private(set) var sketch: RatelessIBLTEncoder?
     /// How much of the sketch (the compact encoding of this node's record IDs) the peer has been
     /// sent so far, in coded symbols.
     private(set) var sentSymbols = 0
     /// The entries that the peer has requested and not yet received, newest last.
-    private var requested: [AntiEntropyEntry] = []
+    private(set) var requested: [AntiEntropyEntry] = []
     var deadline: Instant
-
-    init(
-        salt: UInt64, partitions: PartitionSet, entries: [AntiEntropyEntry], deadline: Instant
-    ) {
-        self.salt = salt
-        self.partitions = partitions
-        self.entries = entries
-        self.deadline = deadline
-    }
 
     /// Returns the coded symbols `first..<count` of the sketch, the compact encoding of this node's
     /// record IDs from which the peer decodes the difference.

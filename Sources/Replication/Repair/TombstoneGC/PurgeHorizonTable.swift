@@ -55,8 +55,6 @@ package struct PurgeHorizonTable: Sendable {
     /// Partitions whose entry has changed since it was last persisted.
     package private(set) var unpersisted: Set<Partition> = []
 
-    package init() {}
-
     /// The complete state of one partition, for persistence.
     package struct Entry: Hashable, Sendable {
         package let partition: Partition
