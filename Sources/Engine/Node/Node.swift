@@ -588,22 +588,12 @@ extension Node {
                 recovery.start(context, replica)
             case .stream(let bytes, let peer):
                 _ = context.send(.membership, context.nextID(), bytes, to: peer)
-            case .broadcast(let broadcast): handleBroadcast(broadcast)
+            case .broadcast(let broadcast): formation.handle(broadcast, context)
             case .resolve(let name): context.perform(.resolve(name))
             case .displaced(let address): context.haltAsDuplicate(of: address)
             }
         }
         if changed { membersChanged() }
-    }
-
-    /// Handles a member's latest broadcast of one kind (rule S5). Unknown kinds are ignored.
-    private func handleBroadcast(_ broadcast: GossipBroadcast) {
-        guard broadcast.kind == .topology,
-            let announcement = TopologyAnnouncement(broadcast.payload)
-        else {
-            return
-        }
-        formation.handleTopologyAnnouncement(announcement, from: broadcast.origin.id, context)
     }
 
     /// Updates the peers, cluster formation and topology after a member's liveness or metadata has

@@ -293,7 +293,9 @@ extension ClusterFormation {
             guard new.epoch > gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 else {
                 return
             }
-            gossip.broadcast(.topology, TopologyAnnouncement(new).encoded, now: now)
+            let announcement = TopologyAnnouncement(
+                clusterID: new.clusterID, epoch: new.epoch, digest: new.digest)
+            gossip.broadcast(.topology, announcement.wireBytes, now: now)
         }
         context.updatePeers()
         if !context.isSoleOwner, !replica.store.hasVersionHistory {
@@ -357,14 +359,17 @@ extension ClusterFormation {
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
     { stopWaiting(for: peer) }
 
-    /// Pulls the topology from a member that announces a newer epoch.
-    package mutating func handleTopologyAnnouncement(
-        _ announcement: TopologyAnnouncement, from peer: NodeID, _ context: NodeContext
-    ) {
-        guard let topology = context.topology, announcement.clusterID == topology.clusterID,
+    /// Pulls the topology from a member that announces a newer epoch (rule S5). Broadcasts of
+    /// unknown kinds are ignored.
+    package mutating func handle(_ broadcast: GossipBroadcast, _ context: NodeContext) {
+        let payload = broadcast.payload
+        var body = payload.span.bytes
+        guard broadcast.kind == .topology,
+            let announcement = try? body.read(TopologyAnnouncement.self),
+            let topology = context.topology, announcement.clusterID == topology.clusterID,
             announcement.epoch > topology.epoch
         else { return }
-        pullTopology(from: peer, context)
+        pullTopology(from: broadcast.origin.id, context)
     }
 
     /// Refreshes the metadata that this node gossips about itself.
