@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineGossip
 import GrepvineStorage
 
 /// The choice of the partitions in which this node holds all values, and of those in which it may
@@ -80,11 +79,7 @@ extension NodeContext {
     /// Whether every owner needs every value. Unlike `!usesWitnesses`, this is false while gossip
     /// has yet to describe a member.
     var keepsAllCopies: Bool {
-        guard limits.usesWitnesses, limits.eviction == .s3fifo else { return true }
-        return topology?.members.contains { member in
-            gossip.member(member.id).map { $0.metadataVersion > 0 && !$0.metadata.isDiskless }
-                ?? false
-        } ?? false
+        !limits.usesWitnesses || limits.eviction != .s3fifo || knowsMemberWithDisk
     }
 }
 

@@ -202,9 +202,7 @@ extension ClockSkewMonitor {
 extension Duration {
     /// Whether this clock offset, ahead or behind, exceeds the tolerance beyond which future
     /// timestamps are rejected (rule V3).
-    var exceedsClockTolerance: Bool {
-        self > VersionClock.tolerance || self < .zero - VersionClock.tolerance
-    }
+    var exceedsClockTolerance: Bool { magnitude > VersionClock.tolerance }
 
     var magnitude: Duration { self < .zero ? .zero - self : self }
 }

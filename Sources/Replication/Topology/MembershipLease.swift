@@ -26,17 +26,11 @@ package struct MembershipLease {
         guard settings.autoRemoveQuorum == .majority, context.limits.eviction == .s3fifo,
             context.gossip.metadata.isDiskless, let members = context.topology?.members
         else { return nil }
-        // A node that has just started has not heard of every member yet.
-        let hasDisk = members.contains { member in
-            context.gossip.member(member.id).map {
-                $0.metadataVersion > 0 && !$0.metadata.isDiskless
-            } ?? false
-        }
         // The nodes of one process are paused together, and no network separates them.
         let isOneProcess = members.allSatisfy {
             !$0.process.isEmpty && $0.process == context.configuration.process
         }
-        if hasDisk || isOneProcess { return nil }
+        if context.knowsMemberWithDisk || isOneProcess { return nil }
         return settings.autoRemoveAfter.duration(isDisposable: true)
     }
 
@@ -176,5 +170,12 @@ extension NodeContext {
         limits.eviction == .s3fifo
             && topology?.members.allSatisfy { gossip.member($0.id)?.metadata.isDiskless == true }
                 == true
+    }
+
+    /// Whether gossip has shown that a member has a data directory. A node that has just started
+    /// has not heard of every member yet.
+    var knowsMemberWithDisk: Bool {
+        let known = topology?.members.compactMap { gossip.member($0.id) } ?? []
+        return known.contains { $0.metadataVersion > 0 && !$0.metadata.isDiskless }
     }
 }
