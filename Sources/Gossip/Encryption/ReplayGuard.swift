@@ -97,18 +97,14 @@ package struct ReplayGuard: Sendable {
         -> ReplayWindow.Verdict
     {
         lastSequence += 1
-        guard var entry = entries[sender.id] else {
+        guard let index = entries.index(forKey: sender.id) else {
             evictIfFull()
             let window = ReplayWindow(bootEpoch: sender.bootEpoch, first: nonce)
             entries[sender.id] = Entry(window: window, lastUsed: lastSequence)
             return .fresh
         }
-        // Remove the entry first, so that the window is uniquely referenced and mutated without a
-        // copy.
-        entries[sender.id] = nil
-        let verdict = entry.window.admit(bootEpoch: sender.bootEpoch, nonce)
-        if verdict == .fresh { entry.lastUsed = lastSequence }
-        entries[sender.id] = entry
+        let verdict = entries.values[index].window.admit(bootEpoch: sender.bootEpoch, nonce)
+        if verdict == .fresh { entries.values[index].lastUsed = lastSequence }
         return verdict
     }
 

@@ -151,11 +151,10 @@ struct MemberTable: Sendable {
             index == peers.count || peers[index].id != peer.id,
             "member \(peer.id) is already in the table")
         peers.insert(peer, at: index)
-        count(peer.digest, peer.liveness, 1)
+        count(peer.id, peer.digest, peer.liveness, 1)
         // Invalidate the cached member deadline, because suspicion timeouts depend on the number of
         // alive members.
         revision += 1
-        if peer.liveness != .alive { addNonAlive(peer.id) }
     }
 
     mutating func update(_ index: Int, _ change: (inout MemberRecord) -> Void) {
@@ -164,44 +163,32 @@ struct MemberTable: Sendable {
         let new = (digest: peers[index].digest, liveness: peers[index].liveness)
         if old.liveness != .alive || new.liveness != .alive { revision += 1 }
         guard new != old else { return }
-        count(old.digest, old.liveness, -1)
-        count(new.digest, new.liveness, 1)
-        guard (old.liveness == .alive) != (new.liveness == .alive) else { return }
-        if new.liveness == .alive {
-            removeNonAlive(peers[index].id)
-        } else {
-            addNonAlive(peers[index].id)
-        }
+        count(peers[index].id, old.digest, old.liveness, -1)
+        count(peers[index].id, new.digest, new.liveness, 1)
     }
 
     mutating func remove(at index: Int) {
         let peer = peers.remove(at: index)
-        count(peer.digest, peer.liveness, -1)
+        count(peer.id, peer.digest, peer.liveness, -1)
         revision += 1
-        if peer.liveness != .alive { removeNonAlive(peer.id) }
     }
 
+    /// Adds a member to the digest, the counts and `nonAlive`, or removes it if `sign` is -1.
     private mutating func count(
-        _ contribution: UInt64, _ liveness: MemberStatus.Liveness, _ sign: Int
+        _ id: NodeID, _ contribution: UInt64, _ liveness: MemberStatus.Liveness, _ sign: Int
     ) {
         digest = sign > 0 ? digest &+ contribution : digest &- contribution
         if liveness.isLive { liveCount += sign }
-        if liveness == .alive { aliveCount += sign }
-    }
-
-    private mutating func addNonAlive(_ id: NodeID) {
+        if liveness == .alive {
+            aliveCount += sign
+            return
+        }
         let index = nonAlive.indices.partitionPoint { nonAlive[$0] < id }
-        nonAlive.insert(id, at: index)
-        revision += 1
-    }
-
-    private mutating func removeNonAlive(_ id: NodeID) {
-        let index = nonAlive.indices.partitionPoint { nonAlive[$0] < id }
+        guard sign < 0 else { return nonAlive.insert(id, at: index) }
         precondition(
             index < nonAlive.count && nonAlive[index] == id,
             "member \(id) is missing from the non-alive list")
         nonAlive.remove(at: index)
-        revision += 1
     }
 
     /// Returns the index of the first member whose id is not less than `id`.
