@@ -1334,7 +1334,9 @@ extension Membership {
         case .probe(let nonce):
             stream(.probeAck(nonce: nonce, healthy: isHealthy && !hasLeft), to: peer)
         case .probeAck(let nonce, let healthy):
-            handleStreamAck(nonce, healthy, from: peer, now: now)
+            guard probing.probe(nonce)?.target == peer, table.index(of: peer) != nil else { break }
+            statistics.streamAcks += 1
+            completeProbe(nonce, isHealthy: healthy)
         case .compare(let digests): compare(digests, with: peer)
         case .differ(let buckets, let entries):
             handleDiffer(buckets, entries, of: peer, now: now)
@@ -1349,14 +1351,6 @@ extension Membership {
         let bytes = message.wireBytes
         statistics.sent.count(kind: 0, bytes: bytes.count)
         pending.append(.stream(bytes, to: peer))
-    }
-
-    private mutating func handleStreamAck(
-        _ nonce: UInt64, _ healthy: Bool, from peer: NodeID, now: Instant
-    ) {
-        guard probing.probe(nonce)?.target == peer, table.index(of: peer) != nil else { return }
-        statistics.streamAcks += 1
-        completeProbe(nonce, isHealthy: healthy)
     }
 
     // State sync reconciles two nodes' member tables in three steps: send a digest of each hash
@@ -1471,11 +1465,6 @@ extension Membership {
         return now < probationStart + Self.probation
     }
 
-    private func duplicateNodeReply(_ nonce: UInt64, now: Instant) -> GossipMessage {
-        .duplicateNode(
-            nonce: nonce, established: !isNewcomer(now: now), firstBootEpoch: firstBootEpoch)
-    }
-
     /// Pings an address at which another process may be using this node's id, at most once per
     /// second.
     mutating func challenge(_ address: GrepvineAddress, now: Instant) {
@@ -1509,7 +1498,8 @@ extension Membership {
             return
         case .ping(let nonce, id, _), .pull(let nonce, _):
             pending.append(.rejected(.duplicateID(id, address: origin.address)))
-            let reply = duplicateNodeReply(nonce, now: now)
+            let reply = GossipMessage.duplicateNode(
+                nonce: nonce, established: !isNewcomer(now: now), firstBootEpoch: firstBootEpoch)
             sendBare(reply, to: origin.address, limit: origin.size)
             refuse(datagram.sender.bootEpoch)
         case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):

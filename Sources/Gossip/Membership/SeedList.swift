@@ -57,10 +57,9 @@ struct SeedList: Sendable {
         _ name: GrepvineAddress, to addresses: [GrepvineAddress],
         except localAddress: GrepvineAddress
     ) {
-        guard hostnames.contains(where: { $0.address == name }), !addresses.isEmpty else { return }
-        for index in hostnames.indices where hostnames[index].address == name {
-            hostnames[index].resolvesToSelf = addresses.contains(localAddress)
-        }
+        guard let index = hostnames.firstIndex(where: { $0.address == name }), !addresses.isEmpty
+        else { return }
+        hostnames[index].resolvesToSelf = addresses.contains(localAddress)
         let accepted = addresses.prefix(GossipLimit.maxSeedAddresses).filter { $0 != localAddress }
         seeds.removeAll { $0.name == name && !accepted.contains($0.address) }
         for address in accepted where !seeds.contains(where: { $0.address == address }) {
