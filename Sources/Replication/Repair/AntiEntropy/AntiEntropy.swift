@@ -55,16 +55,6 @@ package struct AntiEntropy {
         nextDeadline = min(nextDeadline, peerStates.values[index].deadline)
     }
 
-    /// Recomputes `nextDeadline`.
-    mutating func reschedule() {
-        nextDeadline = peerStates.values.reduce(.distantFuture) { min($0, $1.deadline) }
-    }
-
-    /// Returns the peers whose deadline has passed, sorted by ID.
-    func duePeers(at now: Instant) -> [NodeID] {
-        peerStates.filter { $0.value.deadline <= now }.keys.sorted()
-    }
-
     /// Number of dirty partitions, counted once for each owner that seems to be behind.
     package var dirtyCount: Int {
         peerStates.values.reduce(0) { $0 + $1.dirty.count }
@@ -251,7 +241,10 @@ extension AntiEntropy {
 
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         reportLaggingOwners(context)
-        catchUp(context, replica)
+        // Compare, with exponential backoff, while this replica may have missed writes.
+        if replica.partitions.missed.takeDueComparison(now: context.now.instant) {
+            compareNow(context)
+        }
         expireExchanges(context, replica)
         if let partition = scrubSchedule.next(now: context.now.instant) {
             scrub(partition, context, replica)
@@ -260,8 +253,9 @@ extension AntiEntropy {
 
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         guard nextDeadline <= context.now.instant else { return }
-        for peer in duePeers(at: context.now.instant) { handleDeadline(peer, context, replica) }
-        reschedule()
+        let due = peerStates.filter { $0.value.deadline <= context.now.instant }.keys.sorted()
+        for peer in due { handleDeadline(peer, context, replica) }
+        nextDeadline = peerStates.values.reduce(.distantFuture) { min($0, $1.deadline) }
     }
 
     private mutating func handleDeadline(
@@ -333,12 +327,10 @@ extension AntiEntropy {
     private func leafMessage(
         of partitions: [Partition], _ tree: MerkleTree, _ salt: UInt64
     ) -> MerkleCompareMessage {
-        MerkleCompareMessage(
-            salt: salt,
-            content: .leaves(
-                partitions.filter { tree.isShared($0) }.map {
-                    MerkleCompareMessage.Leaf(partition: $0, hash: tree.leaf($0))
-                }))
+        let leaves = partitions.map {
+            MerkleCompareMessage.Leaf(partition: $0, hash: tree.leaf($0))
+        }
+        return MerkleCompareMessage(salt: salt, content: .leaves(leaves))
     }
 
     /// Builds the Merkle tree over the partitions that this node shares with `peer`.
@@ -577,13 +569,11 @@ extension AntiEntropy {
         -> [Partition]
     {
         var entries = 0
-        var count = 0
-        while count < partitions.count {
-            entries += replica.store.keys(in: partitions[count])
-            guard count == 0 || entries <= limit else { break }
-            count += 1
+        let fitting = partitions.prefix { partition in
+            entries += replica.store.keys(in: partition)
+            return entries <= limit
         }
-        return Array(partitions.prefix(count))
+        return Array(partitions.prefix(max(1, fitting.count)))
     }
 
     private mutating func startExchange(
@@ -921,7 +911,17 @@ extension AntiEntropy {
             fetches[id]?.isRateLimited = true
             return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
         }
-        sendFetch(id, context, replica)
+        guard var fetch = fetches[id] else { invariantFailure("\(id) has no fetch") }
+        var message = AntiEntropyFetchMessage.next
+        if isFirst {
+            let batch = Array(fetch.entryIDs.prefix(AntiEntropyFetchMessage.maxEntries))
+            fetch.entryIDs.removeFirst(batch.count)
+            message = .first(batch, HorizonList(fetch.partitions.elements, in: replica.horizons))
+        }
+        fetch.isRateLimited = false
+        fetches[id] = fetch
+        extendDeadlines(id, context)
+        send(message, in: id, context)
     }
 
     package mutating func resumeFetch(
@@ -929,24 +929,6 @@ extension AntiEntropy {
     ) {
         guard let fetch = fetches[id], fetch.isRateLimited else { return }
         fetchMore(isFirst: fetch.startsNewBatch, id, context, replica)
-    }
-
-    private mutating func sendFetch(
-        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard var fetch = fetches[id] else { invariantFailure("\(id) has no fetch") }
-        var message = AntiEntropyFetchMessage.next
-        if fetch.startsNewBatch {
-            message = .first(
-                Array(fetch.entryIDs.prefix(AntiEntropyFetchMessage.maxEntries)),
-                HorizonList(fetch.partitions.elements, in: replica.horizons))
-            fetch.entryIDs.removeFirst(
-                min(fetch.entryIDs.count, AntiEntropyFetchMessage.maxEntries))
-        }
-        fetch.isRateLimited = false
-        fetches[id] = fetch
-        extendDeadlines(id, context)
-        send(message, in: id, context)
     }
 
     /// Starts fetching the entries that the initiator of an exchange offers.
@@ -1140,12 +1122,6 @@ extension AntiEntropy {
         }
     }
 
-    /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
-    private mutating func catchUp(_ context: NodeContext, _ replica: LocalReplica) {
-        guard replica.partitions.missed.takeDueComparison(now: context.now.instant) else { return }
-        compareNow(context)
-    }
-
     package mutating func handleBehind(
         _ message: ReplicaBehindMessage, _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -1157,10 +1133,7 @@ extension AntiEntropy {
             if !replica.evictionRole.isCatchingUp { replica.recordAbsence(context) }
             return replica.partitions.missed.compareSoon()
         }
-        for partition in message.partitions.elements
-        where context.isOwner(of: partition)
-            && context.topology?.isOwner(message.owner, of: partition) == true
-        {
+        for partition in message.partitions.elements where context.isOwner(of: partition) {
             markDirty(partition, at: message.owner, context)
         }
     }
@@ -1217,10 +1190,17 @@ extension AntiEntropy {
         var report = RepairReport()
         var ages: [Duration?] = []
         var verifiedAges: [Duration?] = []
+        let states = peerStates.values
         for shared in sharedPartitions(context) where partition.map({ $0 == shared }) ?? true {
-            count(shared, into: &report, context, replica)
+            report.partitions += 1
+            if replica.state(of: shared, context).isRecovering { report.recovering += 1 }
+            if states.contains(where: { $0.dirty.contains(shared) }) { report.dirty += 1 }
+            if states.contains(where: { $0.differing.contains(shared) }) { report.differing += 1 }
             verifiedAges.append(age(of: shared, context) { $0.verifiedAt })
-            if !hasUnreachableOwner(shared, context) {
+            let owners = context.topology?.establishedOwners(of: shared) ?? []
+            if owners.contains(where: { !context.isReachable($0) }) {
+                report.unreachable += 1
+            } else {
                 ages.append(age(of: shared, context) { $0.inSyncAt })
             }
         }
@@ -1234,21 +1214,6 @@ extension AntiEntropy {
         report.sentBytes = context.metrics.antiEntropy.sentBytes
         report.receivedBytes = context.metrics.antiEntropy.receivedBytes
         return report
-    }
-
-    private func count(
-        _ partition: Partition, into report: inout RepairReport, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) {
-        report.partitions += 1
-        if hasUnreachableOwner(partition, context) { report.unreachable += 1 }
-        if replica.state(of: partition, context).isRecovering { report.recovering += 1 }
-        if peerStates.values.contains(where: { $0.dirty.contains(partition) }) {
-            report.dirty += 1
-        }
-        if peerStates.values.contains(where: { $0.differing.contains(partition) }) {
-            report.differing += 1
-        }
     }
 
     /// Counts the partitions in which this node may hold a value that another owner had replaced
@@ -1278,13 +1243,6 @@ extension AntiEntropy {
         return topology.partitions(ownedBy: context.id).filter {
             topology.move(of: $0)?.destination != context.id
         }
-    }
-
-    private func hasUnreachableOwner(_ partition: Partition, _ context: NodeContext)
-        -> Bool
-    {
-        context.topology?.establishedOwners(of: partition).contains { !context.isReachable($0) }
-            ?? false
     }
 
     private static func oldest(_ ages: [Duration?]) -> Duration? {
