@@ -260,15 +260,6 @@ extension ReplicaRecovery {
         startPulls(context, replica)
     }
 
-    /// Retries the partitions that are still recovering.
-    mutating func retry(_ context: NodeContext, _ replica: LocalReplica) {
-        nextRetry =
-            replica.recoveringCount > 0
-            ? context.now.instant + context.configuration.repair.interval : .distantFuture
-        if replica.recoveringCount > 0 { context.emit(.metadataChanged) }
-        resume(context, replica)
-    }
-
     private mutating func startPulls(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -589,7 +580,11 @@ extension ReplicaRecovery {
     }
 
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
-        if nextRetry <= context.now.instant { retry(context, replica) }
+        if nextRetry <= context.now.instant {
+            nextRetry = .distantFuture
+            if replica.recoveringCount > 0 { context.emit(.metadataChanged) }
+            resume(context, replica)
+        }
         if moves.resumeAt <= context.now.instant { advanceMoves(context, replica) }
     }
 
