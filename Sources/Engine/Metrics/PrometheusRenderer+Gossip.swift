@@ -5,18 +5,6 @@ import GrepvineGossip
 extension PrometheusRenderer {
     static func gossip(_ node: Node, _ report: inout PrometheusWriter) {
         let gossip = node.gossip.statistics
-        traffic(gossip, &report)
-        probes(gossip, &report)
-        report.counter(
-            "gossip_pauses_total",
-            "Times this node's process stalled for longer than --gossip-probe-timeout, as from "
-                + "CPU starvation or a VM pause.",
-            UInt64(gossip.pauses))
-        localHealth(node, &report)
-        members(node, &report)
-    }
-
-    private static func traffic(_ gossip: GossipStatistics, _ report: inout PrometheusWriter) {
         for (direction, traffic) in [("sent", gossip.sent), ("received", gossip.received)] {
             report.counter(
                 "gossip_\(direction)_packets_total",
@@ -30,9 +18,6 @@ extension PrometheusRenderer {
             "Bytes of gossip (cluster membership) messages sent by this node, by message kind.",
             by: "kind",
             zip(GossipTraffic.names, gossip.sent.counts).map { ("\($0)", UInt64($1.bytes)) })
-    }
-
-    private static func probes(_ gossip: GossipStatistics, _ report: inout PrometheusWriter) {
         report.counter(
             "gossip_failed_probes_total",
             "Failure detection probes by this node that got no healthy reply in time, either "
@@ -43,9 +28,11 @@ extension PrometheusRenderer {
             "Failure detection probes by this node that were answered over TCP after UDP timed "
                 + "out. An increase suggests that UDP is lost or blocked.",
             UInt64(gossip.streamAcks))
-    }
-
-    private static func localHealth(_ node: Node, _ report: inout PrometheusWriter) {
+        report.counter(
+            "gossip_pauses_total",
+            "Times this node's process stalled for longer than --gossip-probe-timeout, as from "
+                + "CPU starvation or a VM pause.",
+            UInt64(gossip.pauses))
         report.gauge(
             "gossip_local_health",
             "Score of how slow or poorly connected this node itself appears to be: 0 is healthy. "
@@ -56,6 +43,7 @@ extension PrometheusRenderer {
             "Extra time that connected members get to reply, because this node's own timers have "
                 + "been late. Above 0, this node is short of CPU time.",
             Int(node.gossip.gracePeriod.components.seconds))
+        members(node, &report)
     }
 
     private static func members(_ node: Node, _ report: inout PrometheusWriter) {

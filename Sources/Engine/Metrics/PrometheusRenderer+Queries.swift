@@ -47,10 +47,6 @@ extension PrometheusRenderer {
             "Hedged grep requests: times this node, as coordinator, also sent a slow replica's "
                 + "part of a query to other replicas.",
             metrics.hedges)
-    }
-
-    static func search(_ node: Node, _ report: inout PrometheusWriter) {
-        let metrics = node.metrics.grep
         report.gauge(
             "searches",
             "Local searches (this node's part of a grep query) running or queued; limited by "
@@ -86,17 +82,6 @@ extension PrometheusRenderer {
     }
 
     static func feed(_ node: Node, _ report: inout PrometheusWriter) {
-        let metrics = node.context.metrics.feed
-        report.gauge(
-            "feed_streams", "Change feeds and followed greps that clients read from this node.",
-            node.feeds.count)
-        report.counter(
-            "feed_gaps_total", "Gaps that this node has reported in change feeds, by reason.",
-            by: "reason", FeedGap.Reason.allCases.map { ($0.rawValue, metrics.gaps[$0] ?? 0) })
-    }
-
-    static func journal(_ node: Node, _ report: inout PrometheusWriter) {
-        let metrics = node.context.metrics.journal
         let journal = node.journalService.journal?.entries
         let age = journal.map { max(0, ($0.now - $0.oldestTime).wholeMilliseconds) }
         report.gauge(
@@ -106,6 +91,13 @@ extension PrometheusRenderer {
         report.counter(
             "journal_matched_documents_total",
             "Changed documents that this node has passed to the matcher of followed greps.",
-            metrics.matchedDocuments)
+            node.metrics.journal.matchedDocuments)
+        let metrics = node.metrics.feed
+        report.gauge(
+            "feed_streams", "Change feeds and followed greps that clients read from this node.",
+            node.feeds.count)
+        report.counter(
+            "feed_gaps_total", "Gaps that this node has reported in change feeds, by reason.",
+            by: "reason", FeedGap.Reason.allCases.map { ($0.rawValue, metrics.gaps[$0] ?? 0) })
     }
 }

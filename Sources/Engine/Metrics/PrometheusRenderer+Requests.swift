@@ -22,24 +22,21 @@ extension PrometheusRenderer {
             by: ["frontend", "code"], metrics.errorCounts.map { ([$0.label, $1], $2) })
     }
 
-    static func http(_ metrics: HTTPMetrics, _ report: inout PrometheusWriter) {
+    static func http(_ metrics: NodeMetrics, _ report: inout PrometheusWriter) {
         report.add(
             .counter, "http_responses_total",
             "HTTP requests that have ended, by route and status. 499 means that the connection"
                 + " closed before the response.",
             by: ["route", "status"],
-            metrics.responses.sorted { $0.key < $1.key }.flatMap { route, counts in
+            metrics.http.responses.sorted { $0.key < $1.key }.flatMap { route, counts in
                 counts.sorted { $0.key < $1.key }.map { ([route, "\($0)"], $1) }
             })
-    }
-
-    static func mcp(_ metrics: MCPMetrics, _ report: inout PrometheusWriter) {
         report.add(
             .counter, "mcp_tool_calls_total",
             "MCP tool calls that this node answered over HTTP, by tool and outcome: ok, error, or"
                 + " partial if the data of some partitions was missing.",
             by: ["tool", "outcome"],
-            metrics.calls.sorted { $0.key < $1.key }.flatMap { tool, counts in
+            metrics.mcp.calls.sorted { $0.key < $1.key }.flatMap { tool, counts in
                 MCPMetrics.Outcome.allCases.map { ([tool, $0.rawValue], counts[$0, default: 0]) }
             })
     }

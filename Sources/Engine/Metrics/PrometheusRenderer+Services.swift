@@ -42,10 +42,9 @@ extension PrometheusRenderer {
     }
 
     static func tracking(_ node: Node, _ report: inout PrometheusWriter) {
-        let metrics = node.context.metrics.tracking
         report.counter(
             "tracking_evictions_total", "Keys invalidated because a table of this node was full.",
-            metrics.evictions)
+            node.metrics.tracking.evictions)
     }
 
     static func rebalancing(_ node: Node, _ report: inout PrometheusWriter) {

@@ -14,12 +14,10 @@ package enum PrometheusRenderer {
         requests(node.metrics, &report)
         operations(node.metrics.operations, &report)
         store(node.store.statistics, ownedKeys: node.replica.ownedKeys(node.context), &report)
-        compression(node.store.statistics, &report)
         evictions(node, &report)
         ingest(node, &report)
         clientMemory(node, &report)
         tracking(node, &report)
-        journal(node, &report)
         feed(node, &report)
         cluster(node, &report)
         health(node, &report)
@@ -29,12 +27,10 @@ package enum PrometheusRenderer {
         tombstoneGC(node, &report)
         rebalancing(node, &report)
         access(node, &report)
-        http(node.metrics.http, &report)
-        mcp(node.metrics.mcp, &report)
+        http(node.metrics, &report)
         gossip(node, &report)
         gossipEncryption(node, &report)
         greps(node, &report)
-        search(node, &report)
         jobs(node.jobs, &report)
         tracing(node.context, &report)
         return report
@@ -95,9 +91,6 @@ package enum PrometheusRenderer {
             "Bytes of live data that compaction on this node copied in order to free old storage "
                 + "blocks.",
             store.copiedBytes)
-    }
-
-    private static func compression(_ store: StoreStatistics, _ report: inout PrometheusWriter) {
         report.gauge(
             "data_stored_bytes",
             "Size of this node's current records, in memory or spilled to disk, in bytes.",
