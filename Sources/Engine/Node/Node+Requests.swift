@@ -154,8 +154,7 @@ extension Node {
     /// Starts a request that does not read or write a single key.
     private func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
-        case .get, .set, .delete, .expire, .atomic: break
-        case .trackedGet: break
+        case .get, .set, .delete, .expire, .atomic, .trackedGet: break
         case .invalidations(let sequence): tracker.poll(id, after: sequence, context)
         case .grep(let query):
             guard requireTopology(id) else { return }

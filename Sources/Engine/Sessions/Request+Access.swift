@@ -52,16 +52,12 @@ extension Request {
     package var auditedAction: String? {
         switch self {
         case .flush: "flush all keys"
-        case .ingest, .prefixRule, .commands, .subscription: nil
-        case .trackedGet, .invalidations: nil
-        case .changes, .changesNext, .changesCancel, .statistics: nil
         case .topologyChange(.join): "admit the waiting nodes"
         case .topologyChange(.leave(let names)): "leave: " + names.joined(separator: " ")
         case .topologyChange(.remove(let names, let force)):
             (force ? "remove by force: " : "remove: ") + names.joined(separator: " ")
         case .topologyChange(.abort): "abort the rebalance"
         case .topologyChange(.set(let name, let value)): "config set \(name) \(value)"
-        case .job: nil
         case .topologyChange(.rule(let prefix, nil)): "rule delete \(GrepvineKey(prefix))"
         case .topologyChange(.rule(let prefix, let rule?)):
             "rule set \(GrepvineKey(prefix)) "
@@ -69,11 +65,12 @@ extension Request {
         case .keyring(.change): "change the gossip keyring"
         case .repair(let request): request.startsRepair ? "start a repair" : nil
         case .chaos(.set): "inject faults"
-        case .systemRecord: nil
         case .chaos(.heal): "remove injected faults"
         case .get, .set, .delete, .expire, .atomic, .grep, .grepNext, .grepCancel, .topology,
             .members, .explain, .settings, .keyring(.list), .chaos(.show), .health,
-            .topologyReport, .stopCheck, .access:
+            .topologyReport, .stopCheck, .access, .ingest, .prefixRule, .commands, .subscription,
+            .trackedGet, .invalidations, .changes, .changesNext, .changesCancel, .statistics, .job,
+            .systemRecord:
             nil
         }
     }

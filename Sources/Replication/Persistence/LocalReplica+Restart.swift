@@ -30,6 +30,15 @@ extension LocalReplica {
         defer { partitions.endWaitForTime() }
         return partitions.waitsForTime
     }
+
+    /// Starts the version history after a restart. A previous boot may have held any version up to
+    /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
+    /// history cannot start until the cluster time is known.
+    func startHistoryAfterRestart(_ context: NodeContext) {
+        if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
+        setLacksHistory(!context.time.isKnown)
+        startHistory(after: context.latestClockOfPreviousBoot)
+    }
 }
 
 extension NodeContext {
@@ -47,9 +56,7 @@ extension NodeContext {
                 + " data directory"
         self.log(.warning, "recovery-requested", ["hint": .text(hint)])
     }
-}
 
-extension NodeContext {
     /// An upper bound on the timestamps of a previous boot that left no intact log.
     var latestClockOfPreviousBoot: HybridTimestamp {
         guard self.time.isKnown else { return HybridTimestamp(rawValue: .max) }
@@ -57,17 +64,6 @@ extension NodeContext {
         var time = self.time
         let present = max(time.corrected(now).wall, clock.latest.wall)
         return HybridTimestamp(present + VersionClock.tolerance)
-    }
-}
-
-extension LocalReplica {
-    /// Starts the version history after a restart. A previous boot may have held any version up to
-    /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
-    /// history cannot start until the cluster time is known.
-    func startHistoryAfterRestart(_ context: NodeContext) {
-        if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
-        setLacksHistory(!context.time.isKnown)
-        startHistory(after: context.latestClockOfPreviousBoot)
     }
 }
 

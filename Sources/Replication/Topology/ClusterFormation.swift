@@ -181,9 +181,7 @@ extension Member {
             weight: configuration.weight)
         process = configuration.process
     }
-}
 
-extension Member {
     package init(_ view: MemberSnapshot) {
         self.init(
             id: view.id, name: view.name, address: view.address,
