@@ -213,10 +213,8 @@ package final class NodeContext {
     func warn(of warning: PeerWarningKey, _ reason: String? = nil) {
         guard let suppressed = peerWarnings.admit(warning, now: now.instant) else { return }
         var event = LogEvent(.warning, warning.name, ["peer": .text(name(of: warning.peer))])
-        if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }
-        if suppressed > 0 {
-            event.fields.append(.init(name: "suppressed", value: .count(suppressed)))
-        }
+        event.add("reason", reason.map(LogValue.text))
+        if suppressed > 0 { event.add("suppressed", .count(suppressed)) }
         perform(.log(event))
     }
 }

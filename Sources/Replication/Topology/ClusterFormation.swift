@@ -566,9 +566,7 @@ extension ClusterFormation {
             foreignTopology != nil
             ? "not-a-member" : context.gossip.isIsolated ? "seeds-unreachable" : "no-cluster-yet"
         var event = LogEvent(.warning, name, ["hint": .text(statusMessage(context))])
-        event.fields += diagnoses.map {
-            LogEvent.Field(name: "\($0.seed)", value: .text($0.text))
-        }
+        for diagnosis in diagnoses { event.add("\(diagnosis.seed)", .text(diagnosis.text)) }
         self.seedDiagnoses = diagnoses
         context.perform(.log(event))
     }

@@ -22,6 +22,11 @@ package struct LogEvent: Hashable, Sendable {
         self.name = name
         self.fields = fields.map { Field(name: $0.key, value: $0.value) }
     }
+
+    /// Appends a field, unless its value is nil.
+    mutating func add(_ name: String, _ value: LogValue?) {
+        if let value { fields.append(Field(name: name, value: value)) }
+    }
 }
 
 /// The value of a log event's field.

@@ -82,9 +82,7 @@ extension NodeContext {
             "suppressed": suppressed > 0 ? .count(suppressed) : nil,
         ]
         var event = LogEvent(.info, "http-request", [:])
-        for case (let name, let value?) in fields {
-            event.fields.append(.init(name: name, value: value))
-        }
+        for (name, value) in fields { event.add(name, value) }
         perform(.log(event.traced(by: request.span)))
     }
 }

@@ -87,11 +87,8 @@ extension NodeContext {
     private func log(_ name: String, about span: OpenSpan) {
         guard admitWarning(name) else { return }
         var event = LogEvent(.info, name, ["operation": .text(span.record.name)])
-        if let code = span.record.errorType {
-            event.fields.append(.init(name: "code", value: .text(code)))
-        }
-        event.fields.append(
-            .init(name: "elapsed", value: .duration(span.record.end - span.record.start)))
+        event.add("code", span.record.errorType.map(LogValue.text))
+        event.add("elapsed", .duration(span.record.end - span.record.start))
         perform(.log(event.traced(by: span)))
     }
 
