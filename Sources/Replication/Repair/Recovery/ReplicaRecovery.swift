@@ -5,10 +5,7 @@ import GrepvineStorage
 /// are moving to it.
 package struct ReplicaRecovery {
     /// A partition to copy and the peer to copy it from.
-    struct PullTask: Hashable {
-        var partition: Partition
-        var peer: NodeID
-    }
+    typealias PullTask = RecoveryTracker.Exchange
 
     /// When to retry the partitions that are still recovering.
     private var nextRetry = Instant.distantFuture
