@@ -90,7 +90,7 @@ final class EncryptedGossipNode {
     func count(of rejection: DatagramRejection) -> UInt64 {
         test.node.gossipFilter.count(of: rejection)
     }
-    var received: Int { test.node.gossip.statistics.received.total.packets }
+    var received: Int { test.node.gossip.statistics.received.counts.reduce(0) { $0 + $1.packets } }
 }
 
 /// A remote node that builds encrypted or plaintext gossip datagrams.

@@ -18,13 +18,6 @@ package struct GossipTraffic: Hashable, Sendable {
     package private(set) var counts = [TrafficCount](
         repeating: TrafficCount(), count: GossipTraffic.names.count)
 
-    package var total: TrafficCount {
-        counts.reduce(into: TrafficCount()) {
-            $0.packets += $1.packets
-            $0.bytes += $1.bytes
-        }
-    }
-
     /// Counts one packet. Kind 0 covers all messages sent over TCP streams.
     mutating func count(kind: UInt8, bytes: Int) {
         counts[Int(kind)].packets += 1

@@ -44,3 +44,12 @@ package struct TrafficExperiment {
         Int64((number * 10).rounded()).fixedPoint(decimals: 1)
     }
 }
+
+extension GossipTraffic {
+    var total: TrafficCount {
+        counts.reduce(into: TrafficCount()) {
+            $0.packets += $1.packets
+            $0.bytes += $1.bytes
+        }
+    }
+}
