@@ -190,9 +190,7 @@ struct IncomingMessage {
         case .readBatchReply:
             try require(node.reads.handleReadBatchReply(body, from: sender, context, replica))
         case .outcomeQuery:
-            let reply = replica.handleOutcomeQuery(
-                try decode(), for: sender, epoch: epoch,
-                context)
+            let reply = replica.handleOutcomeQuery(try decode(), for: sender, epoch: epoch, context)
             _ = context.send(reply, request, to: sender)
         case .outcomeReply:
             node.atomicCommands.handleOutcomeReply(

@@ -47,7 +47,7 @@ package struct ReplayWindow: Hashable, Sendable {
         if step == UInt128(Self.size) {
             for word in seen.indices { seen[word] = 0 }
         } else {
-            for ahead in 1...step { unmark(GossipNonce(newest.rawValue + ahead)) }
+            for ahead in 1...step { mark(GossipNonce(newest.rawValue + ahead), isSeen: false) }
         }
         newest = nonce
     }
@@ -62,14 +62,9 @@ package struct ReplayWindow: Hashable, Sendable {
         return seen[word] & bit != 0
     }
 
-    private mutating func mark(_ nonce: GossipNonce) {
+    private mutating func mark(_ nonce: GossipNonce, isSeen: Bool = true) {
         let (word, bit) = position(nonce)
-        seen[word] |= bit
-    }
-
-    private mutating func unmark(_ nonce: GossipNonce) {
-        let (word, bit) = position(nonce)
-        seen[word] &= ~bit
+        seen[word] = isSeen ? seen[word] | bit : seen[word] & ~bit
     }
 }
 

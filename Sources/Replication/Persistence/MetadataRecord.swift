@@ -38,10 +38,8 @@ enum MetadataRecord: Hashable {
         var bytes = ByteWriter(capacity: 64)
         switch self {
         case .horizon(let entry):
-            bytes.write(1 as UInt8)
-            bytes.write(entry.partition.number)
-            let clocks = [entry.horizon.limit, entry.horizon.stable, entry.reportedUpTo]
-            for clock in clocks + entry.partialRounds { bytes.write(clock.rawValue) }
+            bytes.write(case: 1, entry.partition, entry.horizon, entry.reportedUpTo)
+            for clock in entry.partialRounds { bytes.write(clock.rawValue) }
         case .promise(let ballot, let key, let transaction):
             bytes.write((transaction == nil ? 2 : 3) as UInt8)
             bytes.write(ballot)
