@@ -135,6 +135,8 @@ struct SingleNodeTests {
             ("TTL k", .integer(-1)), ("EXPIRE k -1", .integer(1)), ("GET k", .null),
             ("SET k v EXAT \(second + 9)", .simple("OK")), ("PTTL k", .integer(9000)),
             ("SET k v PXAT \((second + 8) * 1000)", .simple("OK")), ("TTL k", .integer(8)),
+            ("PEXPIREAT k \(second * 1000 + 7600)", .integer(1)),
+            ("EXPIRETIME k", .integer(second + 8)),
         ] {
             #expect(try client.value(command) == reply, "\(command)")
         }

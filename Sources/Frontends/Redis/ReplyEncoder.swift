@@ -250,7 +250,9 @@ extension ReplyEncoder {
                 return milliseconds ? ttl : ttl.roundedToSeconds
             }
         case .expiryTime(let milliseconds):
-            appendExpiry(of: value, to: &output) { $0.milliseconds / (milliseconds ? 1 : 1000) }
+            appendExpiry(of: value, to: &output) {
+                milliseconds ? $0.milliseconds : $0.milliseconds.roundedToSeconds
+            }
         default: Self.appendString(value, version, to: &output)
         }
     }
