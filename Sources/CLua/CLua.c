@@ -272,7 +272,7 @@ static int prepare(lua_State *state) {
         add(state, *name, ignore);
     }
     static const char *const receivers[] = {
-        "REPL_NONE", "REPL_SLAVE", "REPL_AOF", "REPL_ALL", NULL};
+        "REPL_NONE", "REPL_AOF", "REPL_SLAVE", "REPL_ALL", NULL};
     for (int value = 0; receivers[value]; value++) {
         lua_pushinteger(state, value);
         lua_setfield(state, -2, receivers[value]);
