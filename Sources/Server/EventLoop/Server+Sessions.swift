@@ -376,7 +376,7 @@ extension GrepvineServer {
     /// Number of inbound connections, excluding those of identified peers and those accepted above
     /// the client limit.
     private var clientCount: Int {
-        sessions.count - links.count - peerSessionCount
+        sessions.count - links.values.count { $0.session != nil } - peerSessionCount
             - overflowSessions.values.reduce(0) { $0 + $1.count }
     }
 
