@@ -1,8 +1,8 @@
 /// The encoded sections of a segment's trigram index. All integers are little-endian.
 package struct SegmentIndexParts: Hashable, Sendable {
-    /// Eight 32-bit fields: bytes covered, the numbers of documents and slices, an eighth of the
-    /// covered records' original size, `termBits`, `hashCount` and `sharedBytes` of the
-    /// `SignatureLayout`, and 1 if a value is compressed.
+    /// Seven 32-bit fields: bytes covered, the numbers of documents and slices, an eighth of the
+    /// covered records' original size, and `termBits`, `hashCount` and `sharedBytes` of the
+    /// `SignatureLayout`.
     package var header: [UInt8] = []
     /// The records that were live at build time, in key order: a 32-bit offset and 16 bits of
     /// `DocumentAttributes` for each.

@@ -24,7 +24,7 @@ package final class TraceSampler {
     private var budgets: [Source: RequestBudget] = [:]
     package private(set) var limited: [Source: UInt64] = [:]
 
-    /// Creates a sampler that selects nothing.
+    /// Until this is called, the sampler selects nothing.
     func start(_ settings: NodeTracingSettings, seed: UInt64, now: Instant) {
         (ratio, random) = (settings.sampleRatio, SeededGenerator(seed: seed))
         for source in Source.allCases where ratio > 0 || source == .client {
