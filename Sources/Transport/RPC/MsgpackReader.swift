@@ -6,7 +6,8 @@ import CMsgpack
 package struct MsgpackReader: ~Copyable {
     private let bytes: UnsafeRawBufferPointer
     private let ownsBytes: Bool
-    private let unpacker: OpaquePointer
+    /// Owns the memory of one unpacked object tree. Strings and binaries point into the input.
+    private let unpacked: UnsafeMutablePointer<msgpack_unpacked>
     /// The number of bytes in the top-level values that have been read or begun.
     package private(set) var offset = 0
     /// The read position in each array or map being read, innermost last.
@@ -41,14 +42,16 @@ package struct MsgpackReader: ~Copyable {
     }
 
     private init(checked bytes: UnsafeRawBufferPointer, ownsBytes: Bool) {
-        guard let unpacker = grepvine_unpacker_create() else { fatalError("out of memory") }
-        self.unpacker = unpacker
+        let unpacked = UnsafeMutablePointer<msgpack_unpacked>.allocate(capacity: 1)
+        msgpack_unpacked_init(unpacked)
+        self.unpacked = unpacked
         self.bytes = bytes
         self.ownsBytes = ownsBytes
     }
 
     deinit {
-        grepvine_unpacker_destroy(unpacker)
+        msgpack_unpacked_destroy(unpacked)
+        unpacked.deallocate()
         if ownsBytes { bytes.deallocate() }
     }
 
@@ -199,7 +202,7 @@ extension MsgpackReader {
             stack.removeLast()
         }
         guard offset < bytes.count else { throw .unexpectedEnd }
-        guard let root = grepvine_unpack(unpacker, bytes.baseAddress, bytes.count, &offset) else {
+        guard let root = grepvine_unpack(unpacked, bytes.baseAddress, bytes.count, &offset) else {
             throw .truncated
         }
         stack.append(ContainerCursor(next: root, remaining: 1))

@@ -4,7 +4,11 @@ import GrepvineDistCore
 /// A sequential msgpack encoder built on msgpack-c. Reuse one writer and `clear` it between
 /// messages to avoid allocations.
 package struct MsgpackWriter: ~Copyable {
-    private let packer: OpaquePointer
+    private let packer: UnsafeMutablePointer<msgpack_packer>
+
+    private var buffer: UnsafeMutablePointer<msgpack_sbuffer> {
+        packer.pointee.data.assumingMemoryBound(to: msgpack_sbuffer.self)
+    }
 
     package init() {
         guard let packer = grepvine_packer_create() else { fatalError("out of memory") }
@@ -13,9 +17,9 @@ package struct MsgpackWriter: ~Copyable {
 
     deinit { grepvine_packer_destroy(packer) }
 
-    package mutating func clear() { grepvine_packer_clear(packer) }
+    package mutating func clear() { msgpack_sbuffer_clear(buffer) }
 
-    package var count: Int { grepvine_packer_count(packer) }
+    package var count: Int { buffer.pointee.size }
 
     /// A copy of the encoded bytes.
     package var bytes: [UInt8] { withBytes { Array($0) } }
@@ -24,33 +28,39 @@ package struct MsgpackWriter: ~Copyable {
     package func withBytes<Result: ~Copyable, Failure: Error>(
         _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        try body(UnsafeRawBufferPointer(start: grepvine_packer_bytes(packer), count: count))
+        try body(UnsafeRawBufferPointer(start: buffer.pointee.data, count: count))
     }
 
-    package mutating func writeNil() { check(grepvine_pack_nil(packer)) }
+    package mutating func writeNil() { check(msgpack_pack_nil(packer)) }
 
-    package mutating func write(_ value: Bool) { check(grepvine_pack_bool(packer, value ? 1 : 0)) }
+    package mutating func write(_ value: Bool) {
+        check(value ? msgpack_pack_true(packer) : msgpack_pack_false(packer))
+    }
 
-    package mutating func write(_ value: Int64) { check(grepvine_pack_int(packer, value)) }
+    package mutating func write(_ value: Int64) { check(msgpack_pack_int64(packer, value)) }
 
     package mutating func write(_ value: Int) { write(Int64(value)) }
 
-    package mutating func write(_ value: UInt64) { check(grepvine_pack_uint(packer, value)) }
+    package mutating func write(_ value: UInt64) { check(msgpack_pack_uint64(packer, value)) }
 
-    package mutating func write(_ value: Double) { check(grepvine_pack_double(packer, value)) }
+    package mutating func write(_ value: Double) { check(msgpack_pack_double(packer, value)) }
 
     package mutating func write(_ value: String) {
         var value = value
-        value.withUTF8 { check(grepvine_pack_string(packer, $0.baseAddress, $0.count)) }
+        value.withUTF8 { writeString(UnsafeRawBufferPointer($0)) }
     }
 
     /// Writes raw bytes as a msgpack string rather than as a binary value.
-    package mutating func write(text value: [UInt8]) {
-        value.withUnsafeBytes { check(grepvine_pack_string(packer, $0.baseAddress, $0.count)) }
+    package mutating func write(text value: [UInt8]) { value.withUnsafeBytes { writeString($0) } }
+
+    private func writeString(_ text: UnsafeRawBufferPointer) {
+        check(msgpack_pack_str(packer, text.count))
+        if !text.isEmpty { check(msgpack_pack_str_body(packer, text.baseAddress, text.count)) }
     }
 
     package mutating func write(binary value: UnsafeRawBufferPointer) {
-        check(grepvine_pack_binary(packer, value.baseAddress, value.count))
+        check(msgpack_pack_bin(packer, value.count))
+        if !value.isEmpty { check(msgpack_pack_bin_body(packer, value.baseAddress, value.count)) }
     }
 
     package mutating func write(binary value: [UInt8]) {
@@ -62,10 +72,10 @@ package struct MsgpackWriter: ~Copyable {
     }
 
     /// Writes an array header. The caller must write `count` elements next.
-    package mutating func writeArray(count: Int) { check(grepvine_pack_array(packer, count)) }
+    package mutating func writeArray(count: Int) { check(msgpack_pack_array(packer, count)) }
 
     /// Writes a map header. The caller must write `count` key-value pairs next.
-    package mutating func writeMap(count: Int) { check(grepvine_pack_map(packer, count)) }
+    package mutating func writeMap(count: Int) { check(msgpack_pack_map(packer, count)) }
 
     private func check(_ code: Int32) {
         precondition(code == 0, "out of memory while encoding msgpack")
