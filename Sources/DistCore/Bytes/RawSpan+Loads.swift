@@ -37,12 +37,9 @@ extension RawSpan {
 
     /// Returns the offset of the next line feed, or the end of the span if there is none.
     package func lineFeedOffset(from start: Int) -> Int {
-        let (feeds, low): (UInt64, UInt64) = (0x0a0a_0a0a_0a0a_0a0a, 0x7f7f_7f7f_7f7f_7f7f)
         var index = start
         while index + 8 <= byteCount {
-            let word = UInt64(littleEndian: loadUInt64(index)) ^ feeds
-            // The top bit is set in each byte that is a line feed.
-            let found = ~(((word & low) + low) | word | low)
+            let found = UInt64(littleEndian: loadUInt64(index)).bytes(equalTo: 0x0a)
             if found != 0 { return index + found.trailingZeroBitCount / 8 }
             index += 8
         }

@@ -324,9 +324,7 @@ extension RawSpan {
 
     /// Returns the bytes as a key: `known` if it is equal, and otherwise a copy.
     fileprivate func key(reusing known: GrepvineKey?) -> GrepvineKey {
-        guard let known, known.bytes.count == byteCount,
-            known.bytes.withRawSpan({ commonPrefixLength(with: $0) }) == byteCount
-        else { return GrepvineKey([UInt8](copying: self)) }
-        return known
+        if let known, known.bytes.withRawSpan({ hasSameBytes(as: $0) }) { return known }
+        return GrepvineKey([UInt8](copying: self))
     }
 }

@@ -11,10 +11,10 @@ enum CRC16 {
         let count = bytes.byteCount
         // Leading zeroes do not change the CRC, so the first 8-byte word may be partly filled.
         var (state, offset) = head(bytes)
-        var braces = braces(state)
+        var braces = state.bytes(equalTo: UInt8(ascii: "{"))
         while offset < count {
             let word = UInt64(bigEndian: bytes.loadUInt64(offset))
-            braces |= Self.braces(word)
+            braces |= word.bytes(equalTo: UInt8(ascii: "{"))
             state = timesX64(state) ^ word
             offset += 8
         }
@@ -38,13 +38,6 @@ enum CRC16 {
         var head: UInt64 = 0
         for offset in 0..<count { head = head &<< 8 | UInt64(bytes[offset]) }
         return (head, count)
-    }
-
-    /// Returns non-zero if any byte of `word` is `{`, using the SWAR zero-byte test.
-    @inline(__always)
-    private static func braces(_ word: UInt64) -> UInt64 {
-        let zeroed = word ^ 0x7b7b_7b7b_7b7b_7b7b
-        return (zeroed &- 0x0101_0101_0101_0101) & ~zeroed & 0x8080_8080_8080_8080
     }
 
     /// Returns state·x⁶⁴, reduced modulo the CRC polynomial to 64 bits. Bits that overflow in the
