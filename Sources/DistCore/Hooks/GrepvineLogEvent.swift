@@ -13,14 +13,7 @@ public struct GrepvineLogEvent: Sendable, CustomStringConvertible {
         /// Faults that need an operator.
         case error
 
-        package var name: String {
-            switch self {
-            case .debug: "debug"
-            case .info: "info"
-            case .warning: "warning"
-            case .error: "error"
-            }
-        }
+        package var name: String { "\(self)" }
     }
 
     /// The wall-clock time of the event.

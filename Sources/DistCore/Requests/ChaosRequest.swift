@@ -27,13 +27,7 @@ package struct Probability: Hashable, Comparable, Sendable, Validated {
 
 extension Probability: CustomStringConvertible {
     /// The probability as a percentage with at most four decimal places, such as `10%` or `0.5%`.
-    package var description: String {
-        let fraction = millionths % 10_000
-        guard fraction > 0 else { return "\(millionths / 10_000)%" }
-        var digits = String("\(10_000 + fraction)".dropFirst())
-        while digits.last == "0" { digits.removeLast() }
-        return "\(millionths / 10_000).\(digits)%"
-    }
+    package var description: String { (Double(millionths) / 10_000).decimalText + "%" }
 }
 
 /// Network faults to inject into the traffic between two nodes, in one direction.
