@@ -15,7 +15,7 @@ package enum DatabaseKeyPrefix {
             let prefix = prefix(number)
             return key.starts(with: prefix) ? Array(key.dropFirst(prefix.count)) : nil
         }
-        return hasDatabasePrefix(key) ? nil : key
+        return Self.number(of: key) > 0 ? nil : key
     }
 
     /// Returns whether `bytes` are `@db`, or a database's prefix without its slash.
@@ -23,8 +23,6 @@ package enum DatabaseKeyPrefix {
         let finished: [UInt8] = bytes + [UInt8(ascii: "/")]
         return bytes == marker || (1..<count).contains(where: { Self.prefix($0) == finished })
     }
-
-    private static func hasDatabasePrefix(_ key: [UInt8]) -> Bool { number(of: key) > 0 }
 
     /// Returns the number of a key's database, and the offset at which its name starts.
     package static func split(_ key: RawSpan) -> (database: Int, nameStart: Int) {

@@ -40,8 +40,8 @@ struct PlacementNodes {
             let member = members[index]
             return PlacementNode(
                 member: index, weight: max(1, Int(member.weight)),
-                zone: Self.position(of: member.zone, in: zoneLabels),
-                host: Self.position(of: label(member), in: hostLabels))
+                zone: zoneLabels.firstIndex(of: member.zone) ?? 0,
+                host: hostLabels.firstIndex(of: label(member)) ?? 0)
         }
         zoneOfNode = all.map(\.zone)
         hostOfNode = all.map(\.host)
@@ -65,7 +65,4 @@ struct PlacementNodes {
         return [member.zone, member.host, own].joined(separator: "\0")
     }
 
-    private static func position(of label: String, in labels: [String]) -> Int {
-        labels.firstIndex(of: label) ?? 0
-    }
 }

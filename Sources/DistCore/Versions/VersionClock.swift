@@ -2,7 +2,8 @@
 /// and above every timestamp that it has generated or observed (rule V1).
 package final class VersionClock {
     package private(set) var origin: UInt64
-    private var last = HybridTimestamp(rawValue: 0)
+    /// The highest timestamp generated or observed.
+    package private(set) var latest = HybridTimestamp(rawValue: 0)
 
     /// How far a received timestamp may be ahead of both local time and the highest known timestamp
     /// (rule V3).
@@ -12,20 +13,17 @@ package final class VersionClock {
     ///   ballots.
     package init(origin: UInt64) { self.origin = origin & ~1 }
 
-    /// The highest timestamp generated or observed.
-    package var latest: HybridTimestamp { last }
-
     /// Sets the writer ID for all later versions, after the running node was given a new boot epoch
     /// (rule V2).
     package func update(origin: UInt64) { self.origin = origin & ~1 }
 
     /// Returns a version above all that this clock has generated or observed.
     package func next(at wall: GrepvineTime) -> GrepvineVersion {
-        let previous = last
-        last = max(HybridTimestamp(wall), HybridTimestamp(rawValue: last.rawValue + 1))
-        invariant(last > previous, rule: "V1", "the timestamp \(last) follows \(previous)")
+        let previous = latest
+        latest = max(HybridTimestamp(wall), HybridTimestamp(rawValue: latest.rawValue + 1))
+        invariant(latest > previous, rule: "V1", "the timestamp \(latest) follows \(previous)")
         invariant(origin & 1 == 0, rule: "V2", "the origin \(origin) is that of ballots")
-        return GrepvineVersion(clock: last, origin: origin)
+        return GrepvineVersion(clock: latest, origin: origin)
     }
 
     /// Returns a new Paxos ballot, which is also the version that the atomic command will write
@@ -38,15 +36,15 @@ package final class VersionClock {
     /// can be far ahead of the current time if all clocks once ran fast.
     package func advance(_ clock: HybridTimestamp) {
         // The limit is after the year 6000, and leaves room for increments.
-        last = max(last, min(clock, HybridTimestamp(rawValue: 1 << 63)))
+        latest = max(latest, min(clock, HybridTimestamp(rawValue: 1 << 63)))
     }
 
     /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
     /// unchanged, if the timestamp is too far in the future.
     package func observe(_ clock: HybridTimestamp, at wall: GrepvineTime) -> Bool {
-        guard clock > last else { return true }
-        guard clock.wall - max(wall, last.wall) <= Self.tolerance else { return false }
-        last = clock
+        guard clock > latest else { return true }
+        guard clock.wall - max(wall, latest.wall) <= Self.tolerance else { return false }
+        latest = clock
         return true
     }
 }

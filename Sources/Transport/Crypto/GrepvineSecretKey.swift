@@ -22,7 +22,8 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
     public init?(text: some StringProtocol) {
         let characters = Array(text.utf8)
         switch characters.count {
-        case 44: self.init(Self.base64(characters))
+        case 44 where characters.last == UInt8(ascii: "="):
+            self.init(Base64.decoded(characters.dropLast()) ?? [])
         case 64: self.init([UInt8](hexadecimal: text) ?? [])
         default: return nil
         }
@@ -48,12 +49,6 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         return KeyID(rawValue: digest[..<4].reduce(0) { $0 << 8 | UInt32($1) })
     }
 
-    /// Decodes the Base64 form of a 32-byte key: 43 characters and one `=`. Returns an empty array
-    /// if the text is malformed.
-    private static func base64(_ characters: [UInt8]) -> [UInt8] {
-        guard characters.last == UInt8(ascii: "=") else { return [] }
-        return Base64.decoded(characters.dropLast()) ?? []
-    }
 }
 
 extension GrepvineSecretKey: CustomReflectable {

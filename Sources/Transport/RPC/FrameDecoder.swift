@@ -57,27 +57,19 @@ package struct FrameDecoder: Sendable {
         guard length <= limit else { return .invalid(.tooLong(declared: length, limit: limit)) }
         guard bytes.count >= FrameHeader.size else { return .needMore(length) }
         let header = FrameHeader(reading: base)
-        if let error = Self.headerError(in: header, reserved: bytes[7]) { return .invalid(error) }
+        guard header.version == FrameHeader.currentVersion else {
+            return .invalid(.unsupportedVersion(header.version))
+        }
+        guard bytes[7] == 0, header.flags.isSubset(of: .known) else {
+            return .invalid(.reservedBits)
+        }
         guard bytes.count >= length else { return .needMore(length) }
-        guard Self.checksum(base, length: length) == Self.storedChecksum(base) else {
+        let stored = base.loadUnaligned(fromByteOffset: FrameHeader.checksumOffset, as: UInt32.self)
+        guard Self.checksum(base, length: length) == UInt32(littleEndian: stored) else {
             return .invalid(.badChecksum)
         }
         let body = UnsafeRawBufferPointer(rebasing: bytes[FrameHeader.size..<length])
         return .frame(header, body: body, length: length)
-    }
-
-    private static func headerError(in header: FrameHeader, reserved: UInt8) -> FrameError? {
-        guard header.version == FrameHeader.currentVersion else {
-            return .unsupportedVersion(header.version)
-        }
-        guard reserved == 0, header.flags.isSubset(of: .known) else { return .reservedBits }
-        return nil
-    }
-
-    private static func storedChecksum(_ base: UnsafeRawPointer) -> UInt32 {
-        UInt32(
-            littleEndian: base.loadUnaligned(
-                fromByteOffset: FrameHeader.checksumOffset, as: UInt32.self))
     }
 
     /// Returns the CRC32C of a frame, computed as if its checksum field were zero.

@@ -65,18 +65,12 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     package func takeAll() -> [Message] { lock.withLock { exchange(&messages, with: []) } }
 
     /// Whether `close` has been called.
-    package var hasClosed: Bool {
-        lock.lock()
-        defer { lock.unlock() }
-        return isClosed
-    }
+    package var hasClosed: Bool { lock.withLock { isClosed } }
 
     /// Closes the mailbox. Further posts fail, but pending messages can still be drained.
     @inlinable
     package func close() {
-        lock.lock()
-        isClosed = true
-        lock.unlock()
+        lock.withLock { isClosed = true }
         wakeup.signal()
     }
 }
