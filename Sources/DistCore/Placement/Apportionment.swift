@@ -51,24 +51,17 @@ enum Apportionment {
         into shares: inout [Int?]
     ) {
         var rest = remaining
+        var candidates: [(holdsMore: Int, remainder: Int, index: Int)] = []
         for index in open {
-            let share = remaining * participants[index].weight / weight
+            let scaled = remaining * participants[index].weight
+            let (share, remainder) = scaled.quotientAndRemainder(dividingBy: weight)
             shares[index] = share
             rest -= share
+            guard remainder != 0 else { continue }
+            candidates.append((participants[index].current > share ? 1 : 0, remainder, index))
         }
-        let candidates = open.filter { remaining * participants[$0].weight % weight != 0 }
-        let ranked = candidates.sorted { first, second in
-            let keeps = (
-                participants[first].current > shares[first] ?? 0,
-                participants[second].current > shares[second] ?? 0
-            )
-            if keeps.0 != keeps.1 { return keeps.0 }
-            let remainders = (
-                remaining * participants[first].weight % weight,
-                remaining * participants[second].weight % weight
-            )
-            return remainders.0 != remainders.1 ? remainders.0 > remainders.1 : first < second
-        }
-        for index in ranked.prefix(rest) { shares[index]? += 1 }
+        // The sort is stable, so the first of equal candidates is rounded up.
+        candidates.sort { ($0.holdsMore, $0.remainder) > ($1.holdsMore, $1.remainder) }
+        for candidate in candidates.prefix(rest) { shares[candidate.index]? += 1 }
     }
 }

@@ -215,8 +215,7 @@ struct ReplicaAssignment {
 /// Breadth-first search for an augmenting path over nodes. An edge is a replica, or the role of
 /// preferred owner, that can move from one node to another.
 struct AugmentingPathSearch {
-    private var queue: [Int]
-    private var head = 0
+    private var queue: ArraySlice<Int>
     private var parents: [Int?]
     private var positions: [Int]
     private let source: Int
@@ -229,11 +228,7 @@ struct AugmentingPathSearch {
         parents[source] = source
     }
 
-    mutating func next() -> Int? {
-        guard head < queue.count else { return nil }
-        defer { head += 1 }
-        return queue[head]
-    }
+    mutating func next() -> Int? { queue.popFirst() }
 
     func isVisited(_ node: Int) -> Bool { parents[node] != nil }
 
@@ -247,12 +242,7 @@ struct AugmentingPathSearch {
     /// Two moves in one partition could each be valid, yet together put its owners in one zone or
     /// on one host.
     func path(to node: Int, uses partition: Int, width: Int) -> Bool {
-        var current = node
-        while current != source {
-            if positions[current] / width == partition { return true }
-            current = parents[current] ?? source
-        }
-        return false
+        chain(to: node).contains { $0.position / width == partition }
     }
 
     /// The moves that lead to `node`, each as the position given to `visit` and its new owner.

@@ -44,19 +44,15 @@ package struct Topology: Hashable, Sendable {
     }
 
     /// The topology as an administrator may see it.
-    package var withoutAccounts: Topology {
-        guard !settings.accounts.isEmpty else { return self }
-        var copy = self
-        copy.settings.accounts = [:]
-        copy.digest = copy.computeDigest()
-        return copy
-    }
+    package var withoutAccounts: Topology { removingAccounts(keepingRules: settings.rules) }
 
     /// The topology as clients need it for routing. Rules name the prefixes of other users.
-    package var withoutAccountsAndRules: Topology {
-        guard !settings.rules.isEmpty else { return withoutAccounts }
+    package var withoutAccountsAndRules: Topology { removingAccounts(keepingRules: [:]) }
+
+    private func removingAccounts(keepingRules rules: [String: String]) -> Topology {
+        guard !settings.accounts.isEmpty || settings.rules != rules else { return self }
         var copy = self
-        (copy.settings.accounts, copy.settings.rules) = ([:], [:])
+        (copy.settings.accounts, copy.settings.rules) = ([:], rules)
         copy.digest = copy.computeDigest()
         return copy
     }
