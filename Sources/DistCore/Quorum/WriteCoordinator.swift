@@ -239,9 +239,7 @@ package struct WriteCoordinator: Sendable {
 
 extension WriteCoordinator {
     /// Owners that hold the version, or held it until a newer one arrived.
-    package var holders: [NodeID] {
-        owners.indices.filter { replies[$0]?.isAck ?? false }.map { owners[$0] }
-    }
+    package var holders: [NodeID] { selectOwners(byReply: { $0?.isAck ?? false }) }
 
     /// Number of owners that hold the version or, once the write has taken effect, a newer one.
     package var acks: Int { replies.count { $0?.isAck == true } + overwrites() }
@@ -277,18 +275,16 @@ extension WriteCoordinator {
     }
 
     /// Owners that stored the version while recovering.
-    package var recovering: [NodeID] {
-        owners.indices.filter { replies[$0] == .acceptedWhileRecovering }.map { owners[$0] }
-    }
+    package var recovering: [NodeID] { selectOwners(byReply: { $0 == .acceptedWhileRecovering }) }
 
     /// Owners at which the write waits for a Paxos promise.
-    package var promised: [NodeID] {
-        owners.indices.filter { replies[$0]?.awaitsPromise == true }.map { owners[$0] }
-    }
+    package var promised: [NodeID] { selectOwners(byReply: { $0?.awaitsPromise == true }) }
 
     /// Owners that had no capacity for the write. The caller retries them later, with backoff.
-    package var overloadedOwners: [NodeID] {
-        owners.indices.filter { replies[$0] == .overloaded }.map { owners[$0] }
+    package var overloadedOwners: [NodeID] { selectOwners(byReply: { $0 == .overloaded }) }
+
+    private func selectOwners(byReply isIncluded: (Reply?) -> Bool) -> [NodeID] {
+        owners.indices.filter { isIncluded(replies[$0]) }.map { owners[$0] }
     }
 
     /// Whether a reply or a delivery failure is recorded for this owner.
@@ -521,15 +517,7 @@ extension WriteCoordinator.Reply {
     var isRetryable: Bool { if case .notOwner = self { false } else { isFailure } }
 
     /// Whether the replica failed: it neither accepted the version nor rejected it as too old.
-    var isFailure: Bool {
-        switch self {
-        case .overloaded, .promised, .baseMismatch, .refused, .unreachable, .lost, .notOwner: true
-        case .accepted, .acceptedWhileRecovering, .acceptedWhileLocked, .superseded,
-            .supersededMayHaveHeld,
-            .belowHorizon:
-            false
-        }
-    }
+    var isFailure: Bool { !isAck && blockingVersion == nil }
 
     /// Whether this reply overrides an earlier one from the same replica. `accepted` is final.
     /// Other replies can still change, because messages are reordered and retransmitted. A delivery
