@@ -1,7 +1,7 @@
 /// A new state of a key, as the change feed delivers it.
 public struct GrepvineChange: Hashable, Sendable {
     /// The operation that produced the state.
-    @nonexhaustive public enum Kind: Hashable, Sendable, CaseIterable {
+    @nonexhaustive public enum Kind: Hashable, Sendable, CaseIterable, NumberedCase {
         /// The key was written, or its expiry time was changed.
         case set
         /// The key was deleted. A query without `includesExpiries` also gets this kind for a write

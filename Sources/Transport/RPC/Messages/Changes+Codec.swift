@@ -59,7 +59,7 @@ extension MsgpackWriter {
         writeArray(count: 6)
         write(change.key)
         write(change.version)
-        write(optional: GrepvineChange.Kind.wireOrder.firstIndex(of: change.kind))
+        write(UInt64(change.kind.number))
         write(optional: change.contentType.map { Int($0.rawValue) })
         write(change.expiry)
         if let value = change.value { write(binary: value) } else { writeNil() }
@@ -129,19 +129,11 @@ extension MsgpackReader {
 
     private mutating func readChange() throws(MsgpackError) -> GrepvineChange {
         try enterArray(6)
-        let (key, version, code) = (try readKey(), try readVersion(), try readUInt8())
-        guard let kind = GrepvineChange.Kind.wireOrder.dropFirst(Int(code)).first else {
-            throw .invalid("a known kind of change")
-        }
         return GrepvineChange(
-            key: key, version: version, kind: kind,
+            key: try readKey(), version: try readVersion(),
+            kind: try readCase("a known kind of change"),
             contentType: try readNilIfPresent()
                 ? nil : GrepvineContentType(rawValue: try readUInt8()),
             expiry: try readOptionalTime(), value: try readNilIfPresent() ? nil : try readBytes())
     }
-}
-
-extension GrepvineChange.Kind {
-    /// The kinds, each at the index that is its wire code.
-    fileprivate static let wireOrder: [Self] = [.set, .delete, .expire]
 }
