@@ -34,11 +34,9 @@ package struct WriteMessage {
     package func encoded(with record: [UInt8], replies: [UInt8] = []) -> [UInt8] {
         let replies = ballot == nil ? [] : replies
         var body = ByteWriter(capacity: Self.size + replies.count + record.count)
-        let version = ballot ?? expected
         let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : isWeak ? 3 : 0
         body.write(kind | UInt64(admission.rawValue) << 4 | UInt64(replies.count) << 8)
-        body.write(version?.clock.rawValue ?? 0)
-        body.write(version?.origin ?? 0)
+        body.write(ballot ?? expected ?? GrepvineVersion.zero)
         body.write(raw: replies)
         body.write(raw: record)
         return body.bytes
@@ -99,8 +97,7 @@ package struct WriteReplyMessage {
             case .refused, .unreachable, .lost: (5, 0, 0)
             }
         body.write(code)
-        body.write(first)
-        body.write(second)
+        body.write(first, second)
         return body.bytes
     }
 
@@ -116,7 +113,9 @@ package struct WriteReplyMessage {
                 HybridTimestamp(rawValue: body.word(at: 8)), wasNeverHeld: body.word(at: 16) == 0)
         case 3: reply = .notOwner(epoch: body.word(at: 8))
         case 4: reply = .overloaded
-        case 5: reply = .refused(Self.reason(body.word(at: 8)))
+        case 5 where body.word(at: 8) == 1: reply = .refused(.tooLarge)
+        case 5 where body.word(at: 8) == 2: reply = .refused(.clockSkew)
+        case 5: reply = .refused(.badRequest)
         case 6: reply = .acceptedWhileRecovering
         case 7: reply = .supersededMayHaveHeld(body.version(at: 8))
         case 8: reply = .promised
@@ -126,13 +125,6 @@ package struct WriteReplyMessage {
         }
     }
 
-    private static func reason(_ number: UInt64) -> GrepvineError.Code {
-        switch number {
-        case 1: .tooLarge
-        case 2: .clockSkew
-        default: .badRequest
-        }
-    }
 }
 
 /// The body of a `read` frame: an 8-byte flag that requests the value, then the key.
@@ -234,33 +226,29 @@ package struct ReadReplyMessage {
     package var reply: ReplicaReadReply?
 
     package func encoded() -> [UInt8] {
-        guard let reply else { return Self.header(code: 0, .absent()) }
-        guard let record = reply.record else { return Self.header(code: 1, reply) }
-        return Self.header(code: 2, reply) + record.encoded()
+        guard let reply else { return Self.header(code: 0, .absent()).bytes }
+        guard let record = reply.record else { return Self.header(code: 1, reply).bytes }
+        return Self.header(code: 2, reply).bytes + record.encoded()
     }
 
     /// Encodes a reply with a record that is already in the storage format.
     package static func encoded(
         _ reply: ReplicaReadReply, with record: UnsafeRawBufferPointer
     ) -> [UInt8] {
-        var body = ByteWriter(capacity: 24 + record.count)
-        write(code: 2, reply, to: &body)
+        var body = header(code: 2, reply, reserving: record.count)
         body.write(raw: record)
         return body.bytes
     }
 
-    private static func header(code: UInt64, _ reply: ReplicaReadReply) -> [UInt8] {
-        var body = ByteWriter(capacity: 24)
-        write(code: code, reply, to: &body)
-        return body.bytes
-    }
-
-    private static func write(code: UInt64, _ reply: ReplicaReadReply, to body: inout ByteWriter) {
+    private static func header(
+        code: UInt64, _ reply: ReplicaReadReply, reserving recordSize: Int = 0
+    ) -> ByteWriter {
+        var body = ByteWriter(capacity: 24 + recordSize)
         let flags: UInt64 = (reply.isRecovering ? 1 : 0) | (reply.isProvisional ? 2 : 0)
         body.write(code | UInt64(reply.state.rawValue) << 8 | flags << 16)
         let clock = reply.state == .absent ? reply.stablePoint : reply.version.clock
-        body.write(clock.rawValue)
-        body.write(reply.version.origin)
+        body.write(clock.rawValue, reply.version.origin)
+        return body
     }
 
     package init(_ reply: ReplicaReadReply?) { self.reply = reply }
