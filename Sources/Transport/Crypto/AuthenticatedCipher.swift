@@ -26,19 +26,9 @@ package final class AuthenticatedCipher {
     /// (authenticated but not encrypted) that end with the nonce, then the plaintext, then space
     /// for the tag. A nonce must never be reused with the same key.
     package func encrypt(_ message: inout [UInt8], associatedLength: Int) {
-        let code = message.withUnsafeMutableBufferPointer { bytes in
-            guard let base = bytes.baseAddress, Self.isValidLayout(bytes.count, associatedLength)
-            else {
-                return Int32(0)
-            }
-            let end = bytes.count - Self.tagSize
-            return grepvine_gcm_encrypt(
-                encryptContext, base + associatedLength - Self.nonceSize, base,
-                Int32(associatedLength), base + associatedLength,
-                Int32(end - associatedLength), base + end)
-        }
+        let isEncrypted = transform(&message, associatedLength, encrypts: true)
         precondition(
-            code == 1,
+            isEncrypted,
             "cannot encrypt a message of \(message.count) bytes with \(associatedLength) bytes of"
                 + " associated data")
     }
@@ -46,20 +36,25 @@ package final class AuthenticatedCipher {
     /// Decrypts `message` in place. Returns false if authentication fails, in which case the body's
     /// contents are undefined.
     package func decrypt(_ message: inout [UInt8], associatedLength: Int) -> Bool {
-        message.withUnsafeMutableBufferPointer { bytes in
-            guard let base = bytes.baseAddress, Self.isValidLayout(bytes.count, associatedLength)
-            else {
-                return false
-            }
-            let end = bytes.count - Self.tagSize
-            return grepvine_gcm_decrypt(
-                decryptContext, base + associatedLength - Self.nonceSize, base,
-                Int32(associatedLength), base + associatedLength,
-                Int32(end - associatedLength), base + end) == 1
-        }
+        transform(&message, associatedLength, encrypts: false)
     }
 
-    private static func isValidLayout(_ count: Int, _ associatedLength: Int) -> Bool {
-        associatedLength >= nonceSize && count - associatedLength >= tagSize && count <= 1 << 20
+    private func transform(_ message: inout [UInt8], _ associatedLength: Int, encrypts: Bool)
+        -> Bool
+    {
+        message.withUnsafeMutableBufferPointer { bytes -> Bool in
+            let length = bytes.count - associatedLength - Self.tagSize
+            guard let base = bytes.baseAddress, associatedLength >= Self.nonceSize, length >= 0,
+                bytes.count <= 1 << 20
+            else { return false }
+            let body = base + associatedLength
+            let (nonce, tag) = (body - Self.nonceSize, body + length)
+            let (start, count) = (Int32(associatedLength), Int32(length))
+            let code =
+                encrypts
+                ? grepvine_gcm_encrypt(encryptContext, nonce, base, start, body, count, tag)
+                : grepvine_gcm_decrypt(decryptContext, nonce, base, start, body, count, tag)
+            return code == 1
+        }
     }
 }

@@ -13,25 +13,22 @@ package struct KeyringChangePayload: Hashable, Sendable {
     }
 
     package var encoded: [UInt8] {
+        let (kind, id): (UInt8, KeyID) =
+            switch change.operation {
+            case .add(let id): (1, id)
+            case .use(let id): (2, id)
+            case .remove(let id): (3, id)
+            }
+        let version = change.expectedVersion
         var writer = ByteWriter(capacity: 64)
-        switch change.operation {
-        case .add: writer.write(UInt8(1))
-        case .use: writer.write(UInt8(2))
-        case .remove: writer.write(UInt8(3))
-        }
-        writer.write(UInt8(change.isForced ? 1 : 0))
-        writer.write(change.expectedVersion.number)
-        writer.write(change.expectedVersion.tag)
-        switch change.operation {
-        case .add(let id), .use(let id), .remove(let id): writer.write(id.rawValue)
-        }
+        writer.write(case: kind, change.isForced, version.number, version.tag, id.rawValue)
         writer.write(raw: addedKey?.bytes ?? [])
         return writer.bytes
     }
 
     package init?(_ content: ArraySlice<UInt8>) {
         var reader = ByteReader(content)
-        guard let kind = reader.readUInt8(), let force = reader.readUInt8(), force <= 1,
+        guard let kind = reader.readUInt8(), let isForced = reader.readFlag(),
             let number = reader.readUInt64(), let tag = reader.readUInt64(),
             let keyID = reader.readUInt32(), let rest = reader.read(count: reader.remaining)
         else { return nil }
@@ -48,7 +45,7 @@ package struct KeyringChangePayload: Hashable, Sendable {
         }
         change = KeyringChange(
             operation, expectedVersion: KeyringMetadata.Version(number: number, tag: tag),
-            isForced: force == 1)
+            isForced: isForced)
     }
 }
 
@@ -75,23 +72,16 @@ package struct KeyringMaterial: Hashable, Sendable {
 
     package init?(_ content: ArraySlice<UInt8>) {
         var reader = ByteReader(content)
-        guard let number = reader.readUInt64(), let primary = reader.readUInt32(),
-            reader.remaining <= KeyringMetadata.capacity * GrepvineSecretKey.size
+        guard let number = reader.readUInt64(),
+            let primary = reader.readUInt32().map(KeyID.init(rawValue:))
         else { return nil }
-        var keys: [GrepvineSecretKey] = []
-        while reader.remaining > 0 {
-            guard let bytes = reader.read(count: GrepvineSecretKey.size),
-                let key = GrepvineSecretKey(bytes)
-            else {
-                return nil
-            }
-            keys.append(key)
+        let size = GrepvineSecretKey.size
+        let keys = reader.readList(count: reader.remaining / size, upTo: KeyringMetadata.capacity) {
+            $0.read(count: size).flatMap { bytes in GrepvineSecretKey(bytes) }
         }
-        let keyID = KeyID(rawValue: primary)
-        guard let ring = KeyringMetadata(number: number, keys: keys.map(\.id), primary: keyID)
-        else {
-            return nil
-        }
+        guard let keys, reader.remaining == 0,
+            let ring = KeyringMetadata(number: number, keys: keys.map(\.id), primary: primary)
+        else { return nil }
         self.init(ring, keys)
     }
 }
