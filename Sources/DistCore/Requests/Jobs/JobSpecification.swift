@@ -182,14 +182,18 @@ package struct JobOwner: Hashable, Sendable {
     /// certificate of the administrator or of a node.
     package var generation: UInt64?
     /// The topology epoch at the creation. A node with an older one may not know the account.
-    package var epoch: UInt64 = 0
+    package var epoch: UInt64
     /// The keys that the job searches; nil for all keys.
     package var searchScope: KeyScope?
     /// The keys that the job may change; nil for all keys.
     package var writeScope: KeyScope?
 
-    package init(name: String, generation: UInt64?) {
-        (self.name, self.generation) = (name, generation)
+    package init(
+        name: String, generation: UInt64?, epoch: UInt64 = 0, searchScope: KeyScope? = nil,
+        writeScope: KeyScope? = nil
+    ) {
+        (self.name, self.generation, self.epoch) = (name, generation, epoch)
+        (self.searchScope, self.writeScope) = (searchScope, writeScope)
     }
 
     package func isSameAccount(as other: JobOwner) -> Bool {

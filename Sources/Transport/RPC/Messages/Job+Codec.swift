@@ -62,15 +62,8 @@ extension JobSpecification: WireMessage {
 
 extension JobOwner: WireStruct {
     package static let layout = WireLayout(
-        Self.init(_:_:_:_:_:), \.name, \.generation, \.epoch, \.searchScope, \.writeScope)
+        Self.init, \.name, \.generation, \.epoch, \.searchScope, \.writeScope)
 
-    private init(
-        _ name: String, _ generation: UInt64?, _ epoch: UInt64, _ searchScope: KeyScope?,
-        _ writeScope: KeyScope?
-    ) {
-        self.init(name: name, generation: generation)
-        (self.epoch, self.searchScope, self.writeScope) = (epoch, searchScope, writeScope)
-    }
 }
 
 extension JobPart: WireStruct {
