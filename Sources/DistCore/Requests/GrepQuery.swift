@@ -279,33 +279,31 @@ extension GrepQuery {
     /// Throws `badRequest` if a count is negative or the target does not suit the query, and
     /// `tooLarge` if `filter` or `atLeast` exceeds a limit.
     package func checkLimits() throws(GrepvineError) {
-        if let targetProblem {
-            throw GrepvineError.notApplied(.badRequest, "\(targetProblem); nothing was searched")
+        func refusal(_ code: GrepvineError.Code, _ problem: String) -> GrepvineError {
+            .notApplied(code, "\(problem); nothing was searched")
         }
-        if let problem = filter.sizeProblem {
-            throw GrepvineError.notApplied(.tooLarge, "\(problem); nothing was searched")
-        }
+        if let targetProblem { throw refusal(.badRequest, targetProblem) }
+        if let problem = filter.sizeProblem { throw refusal(.tooLarge, problem) }
         let counts: KeyValuePairs<String, Int?> = [
             "contextBefore": contextBefore, "contextAfter": contextAfter, "limit": limit,
             "limitPerDocument": limitPerDocument, "maxBytes": maxBytes,
             "maxReplyBytes": maxReplyBytes,
         ]
         for case (let name, let count?) in counts where count < 0 {
-            throw GrepvineError.notApplied(
-                .badRequest, "\(name) is \(count), the minimum is 0; nothing was searched")
+            throw refusal(.badRequest, "\(name) is \(count), the minimum is 0")
         }
         guard atLeast.count <= Self.maxKeyVersions else {
-            throw GrepvineError.notApplied(
+            throw refusal(
                 .tooLarge,
                 "the query requires \(atLeast.count) key versions, the limit is"
-                    + " \(Self.maxKeyVersions); nothing was searched")
+                    + " \(Self.maxKeyVersions)")
         }
         let bytes = atLeast.reduce(0) { $0 + $1.key.bytes.count }
         guard bytes <= Self.maxKeyVersionBytes else {
-            throw GrepvineError.notApplied(
+            throw refusal(
                 .tooLarge,
                 "the keys of the query's required versions total \(bytes) bytes, the"
-                    + " limit is \(Self.maxKeyVersionBytes); nothing was searched")
+                    + " limit is \(Self.maxKeyVersionBytes)")
         }
     }
 }

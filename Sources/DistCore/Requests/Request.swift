@@ -84,19 +84,17 @@ extension Request {
     /// are valid only on the connection that opened it.
     package var isRead: Bool {
         switch self {
-        case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange: false
+        case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange, .ingest, .commands:
+            false
         case .job(let request): request.isRepeatable
-        case .trackedGet, .invalidations: true
-        case .changes, .changesNext, .changesCancel, .statistics: true
-        case .prefixRule: true
-        case .ingest, .commands: false
-        case .subscription: true
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command):
             command.isCollectionRead || command.id == ComputeCommand.inspectID
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
-            .keyring(.list), .repair, .chaos, .health, .topologyReport, .stopCheck:
+            .keyring(.list), .repair, .chaos, .health, .topologyReport, .stopCheck, .trackedGet,
+            .invalidations, .changes, .changesNext, .changesCancel, .statistics, .prefixRule,
+            .subscription:
             true
         }
     }

@@ -41,14 +41,11 @@ extension Request {
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
             switch self {
-            case .get, .delete, .expire, .statistics: 4
             case .set: 7
-            case .trackedGet: 3
-            case .invalidations: 2
-            case .changes, .changesNext, .changesCancel: 2
-            case .ingest, .prefixRule: 2
-            case .atomic, .commands: 3
-            case .job, .subscription: 2
+            case .get, .delete, .expire, .statistics: 4
+            case .trackedGet, .atomic, .commands: 3
+            case .changes, .changesNext, .changesCancel, .invalidations, .subscription: 2
+            case .ingest, .prefixRule, .job: 2
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
             case .topologyChange, .topologyReport, .stopCheck, .access: 2
             case .topology, .members, .settings, .condition, .flush: 1
