@@ -54,6 +54,16 @@ package struct JSONWriter {
         output.append(UInt8(ascii: "\n"))
     }
 
+    /// Returns a record of JSON Lines whose first member is `type`.
+    package static func record(_ type: String, _ members: (inout JSONWriter) -> Void) -> [UInt8] {
+        var bytes: [UInt8] = []
+        appendLine(to: &bytes) { json in
+            json.member("type", type)
+            members(&json)
+        }
+        return bytes
+    }
+
     /// Returns one JSON object with the given members, followed by a line feed.
     package static func line(_ members: (inout JSONWriter) -> Void) -> String {
         text { $0.object(members) } + "\n"
@@ -174,8 +184,7 @@ package struct JSONWriter {
     /// Writes a value that the caller has formatted, such as `1.500`. It must be valid JSON.
     package mutating func member(_ name: String, literal: String) {
         writeName(name)
-        beginItem()
-        bytes += literal.utf8
+        self.literal(literal)
     }
 
     /// Writes `data` as the string `name` if it is valid UTF-8, else in Base64 as `binaryName`.

@@ -46,7 +46,7 @@ package struct ChangeJSONLinesEncoder {
     package static func checkpoint(cursor: String, isCaughtUp: Bool, missingPartitions: Int)
         -> [UInt8]
     {
-        record("checkpoint") { json in
+        JSONWriter.record("checkpoint") { json in
             json.member("cursor", cursor)
             json.member("caught_up", isCaughtUp)
             json.member("missing_partitions", missingPartitions)
@@ -92,19 +92,19 @@ package struct ChangeJSONLinesEncoder {
         case .change(let change): begin(change, in: &buffer)
         case .hit(let hit): hits.startBatch(GrepBatch(stream: 0, hits: hit.list), elapsed: .zero)
         case .flush(let version):
-            buffer.append(Self.record("flush") { $0.member("version", "\(version)") })
+            buffer.append(JSONWriter.record("flush") { $0.member("version", "\(version)") })
         case .gap(let gap):
             buffer.append(
-                Self.record("gap") { json in
+                JSONWriter.record("gap") { json in
                     json.member("reason", gap.reason.rawValue)
                     json.member("partitions", gap.partitions)
                 })
-        case .endOfExisting: buffer.append(Self.record("end_of_existing") { _ in })
+        case .endOfExisting: buffer.append(JSONWriter.record("end_of_existing") { _ in })
         }
     }
 
     private mutating func begin(_ change: GrepvineChange, in buffer: inout IOBuffer) {
-        let record = Self.record("change") { json in
+        let record = JSONWriter.record("change") { json in
             json.member("key", orBase64: "key_bytes", change.key.bytes)
             json.member("version", "\(change.version)")
             json.member("kind", "\(change.kind)")
@@ -137,12 +137,4 @@ package struct ChangeJSONLinesEncoder {
         self.value = nil
     }
 
-    private static func record(_ type: String, _ members: (inout JSONWriter) -> Void) -> [UInt8] {
-        var bytes: [UInt8] = []
-        JSONWriter.appendLine(to: &bytes) { json in
-            json.member("type", type)
-            members(&json)
-        }
-        return bytes
-    }
 }

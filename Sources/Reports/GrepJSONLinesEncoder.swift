@@ -96,9 +96,7 @@ package struct GrepJSONLinesEncoder {
         guard nextHit == hits.count else { return }
         (self.hits, nextHit) = (HitList(), 0)
         while buffer.count < limit, let group = counts.popFirst() {
-            var record: [UInt8] = []
-            JSONWriter.appendLine(to: &record) { json in
-                json.member("type", grouping == .total ? "total" : "group")
+            let record = JSONWriter.record(grouping == .total ? "total" : "group") { json in
                 if grouping != .total { json.member("value", orBase64: "value_bytes", group.value) }
                 json.member("count", group.count)
             }
@@ -184,9 +182,7 @@ package struct GrepJSONLinesEncoder {
     private mutating func appendSummary(to buffer: inout IOBuffer) {
         guard let summary, !isFinished else { return }
         isFinished = true
-        var bytes: [UInt8] = []
-        JSONWriter.appendLine(to: &bytes) { json in
-            json.member("type", "summary")
+        let bytes = JSONWriter.record("summary") { json in
             json.member("complete", summary.isComplete)
             json.array("missing") { json in
                 for partition in summary.missing { json.value(Int(partition.number)) }
@@ -213,12 +209,9 @@ package struct GrepJSONLinesEncoder {
 
     /// The last record of a response that failed midway. It replaces the summary.
     package static func failure(_ failure: GrepvineError) -> [UInt8] {
-        var bytes: [UInt8] = []
-        JSONWriter.appendLine(to: &bytes) { json in
-            json.member("type", "error")
+        JSONWriter.record("error") { json in
             json.member("code", failure.code.rawValue)
             json.member("detail", failure.message)
         }
-        return bytes
     }
 }
