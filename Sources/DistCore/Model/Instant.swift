@@ -31,7 +31,6 @@ public struct GrepvineTime: Hashable, Comparable, Sendable, Codable {
     /// Milliseconds since the Unix epoch (1970-01-01 00:00:00 UTC).
     package let milliseconds: Int64
 
-    /// Creates a time from milliseconds since the Unix epoch.
     package init(milliseconds: Int64) { self.milliseconds = milliseconds }
 
     /// Returns whether `left` is earlier than `right`.

@@ -4,7 +4,6 @@ package struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvert
     /// One bit for each member.
     package let rawValue: UInt32
 
-    /// Creates a set from its bits.
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// Base64 in the standard or the URL-safe alphabet (RFC 4648).

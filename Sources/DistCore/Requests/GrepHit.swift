@@ -17,7 +17,6 @@ public struct GrepHit: Hashable, Sendable {
         /// Whether the line ends with a line feed. Only the last line of a document can lack one.
         package var hasLineFeed: Bool
 
-        /// Creates a line.
         package init(
             number: Int, offset: Int, text: [UInt8], isMatch: Bool, matches: [Range<Int>] = [],
             hasLineFeed: Bool = true
@@ -54,7 +53,6 @@ public struct GrepHit: Hashable, Sendable {
     /// offsets are those of the decoded value.
     package var encodings: GrepEncodings
 
-    /// Creates a hit.
     package init(
         key: GrepvineKey, version: GrepvineVersion, matchingLines: Int, matches: Int = 0,
         lines: [Line] = [],

@@ -214,7 +214,6 @@ extension GrepQuery {
         /// The minimum version of the key that the search must reflect.
         package var version: GrepvineVersion
 
-        /// Creates a pair of a key and a version.
         package init(_ key: GrepvineKey, _ version: GrepvineVersion) {
             self.key = key
             self.version = version

@@ -169,7 +169,6 @@ extension Response {
 
 /// The result of reading a key: its value and metadata.
 package struct StoredEntry: Hashable, Sendable {
-    /// The bytes of the value.
     package var value: [UInt8]
     /// The version of the write that produced the value.
     package var version: GrepvineVersion
@@ -183,7 +182,6 @@ package struct StoredEntry: Hashable, Sendable {
     /// several replicas.
     package var mayBeStale: Bool
 
-    /// Creates an entry.
     package init(
         value: [UInt8], contentType: GrepvineContentType, version: GrepvineVersion,
         expiry: GrepvineTime?, mayBeStale: Bool, stamp: UInt64 = 0
@@ -210,7 +208,6 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
     /// report. Always true for a set.
     public var existed: Bool
 
-    /// Creates a receipt.
     package init(version: GrepvineVersion, acks: Int, owners: Int, existed: Bool = true) {
         self.version = version
         self.acks = acks
@@ -260,11 +257,9 @@ package struct MemberStatus: Hashable, Sendable, Codable, Validated {
     package var address: GrepvineAddress
     /// The member's port for the Redis protocol (RESP).
     package var respPort: UInt16
-    /// The member's HTTP port.
     package var httpPort: UInt16
     /// The member's availability zone label. Replicas are spread over zones where possible.
     package var zone: String
-    /// The member's state in the failure detector.
     package var liveness: Liveness
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
     package var incarnation: UInt64

@@ -51,7 +51,6 @@ package struct FeedGap: Hashable, Sendable {
         case unsearched
     }
 
-    /// The cause of the gap.
     package var reason: Reason
     /// The number of partitions, out of 1,024, whose changes may be missing.
     package var partitions: Int
