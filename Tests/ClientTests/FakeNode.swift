@@ -338,7 +338,7 @@ final class FakeNode: @unchecked Sendable {
             welcome.keepsAllInMemory = keepsAllInMemory
             send(.welcome, 0, welcome.encoded(), on: connection)
         case .reject(let failure):
-            send(.rejected, 0, HandshakeRejection(failure).encoded(), on: connection)
+            send(.rejected, 0, failure.encoded(), on: connection)
         case .raw(let bytes): send(raw: bytes, on: connection)
         case .noReply: break
         }

@@ -11,10 +11,8 @@ struct HostileNodeTests {
         defer { node.stop() }
         node.onHello(
             .reject(
-                HandshakeRejection.wrongCluster(
-                    ours: "red", oursID: nil, theirs: "blue", theirsID: nil
-                )
-                .failure))
+                GrepvineError.wrongCluster(
+                    ours: "red", oursID: nil, theirs: "blue", theirsID: nil)))
         let configuration = GrepvineClientConfiguration.untimed(
             seeds: [node.address], cluster: "blue")
         try await withGrepvineClient(configuration) { client in

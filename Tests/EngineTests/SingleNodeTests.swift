@@ -64,7 +64,7 @@ struct SingleNodeTests {
                 Issue.record("\(hello) was accepted")
                 return
             }
-            #expect(error.failure.message.contains(reason))
+            #expect(error.message.contains(reason))
             hello.bootEpoch += 1
         }
     }
@@ -85,8 +85,8 @@ struct SingleNodeTests {
                 Issue.record("\(hello) was accepted")
                 continue
             }
-            #expect(error.failure.message.contains("apples"))
-            #expect(error.failure.message.contains(hello.cluster))
+            #expect(error.message.contains("apples"))
+            #expect(error.message.contains(hello.cluster))
         }
         let accepted = [
             HandshakeHello(role: .client, cluster: "", name: "tool"),

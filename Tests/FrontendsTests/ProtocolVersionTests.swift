@@ -71,8 +71,8 @@ struct ProtocolVersionTests {
             Issue.record("the node was accepted")
             return
         }
-        #expect(error.failure.code == .unsupportedProtocol)
-        #expect(error.failure.message.contains("supports \(version) to \(version)"))
+        #expect(error.code == .unsupportedProtocol)
+        #expect(error.message.contains("supports \(version) to \(version)"))
         #expect(test.node.context.hello().protocols == 8...8)
     }
 }

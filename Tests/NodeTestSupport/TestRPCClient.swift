@@ -35,7 +35,7 @@ final class TestRPCClient {
     func greet(_ hello: HandshakeHello) throws -> GrepvineError? {
         guard let reply = send(.hello, hello.encoded()).first else { throw Self.silence }
         guard reply.header.kind != FrameKind.welcome.rawValue else { return nil }
-        return try reply.body.withUnsafeBytes { try HandshakeRejection(decoding: $0).failure }
+        return try reply.body.withUnsafeBytes { try GrepvineError(decoding: $0) }
     }
 
     func call(_ request: Request, clock: UInt64 = 0) throws -> Response {

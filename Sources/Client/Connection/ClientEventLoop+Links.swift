@@ -371,7 +371,7 @@ extension ClientEventLoop {
         case (.handshaking, .welcome):
             handleWelcome(link, unsafe try HandshakeWelcome(decoding: body))
         case (.handshaking, .rejected):
-            var failure = unsafe try HandshakeRejection(decoding: body).failure
+            var failure = unsafe try GrepvineError(decoding: body)
             failure.message = "\(link.address) rejected the handshake: \(failure.message)"
             fail(link, failure)
         case (.ready, .response):

@@ -179,7 +179,7 @@ extension Node {
     /// Validates the handshake of a peer or client and returns the reply.
     package func handleHello(
         _ hello: HandshakeHello, from address: String
-    ) -> Result<HandshakeWelcome, HandshakeRejection> {
+    ) -> Result<HandshakeWelcome, GrepvineError> {
         let reply = context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
         guard case .success = reply, let peer = hello.sender, let moved = hello.address else {
             return reply

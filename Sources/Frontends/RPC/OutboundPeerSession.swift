@@ -34,8 +34,8 @@ package struct OutboundPeerSession {
         switch FrameKind(rawValue: header.kind) {
         case .welcome: handleWelcome(body, node: node)
         case .rejected:
-            if let refused = try? HandshakeRejection(decoding: body) {
-                node.context.handshakeRejected(by: peer, refused.failure)
+            if let refused = try? GrepvineError(decoding: body) {
+                node.context.handshakeRejected(by: peer, refused)
             }
             state = .closing
         default: state = .closing

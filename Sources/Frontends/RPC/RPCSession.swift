@@ -319,7 +319,7 @@ package struct RPCSession {
         case .accepted: break
         case .pending: return
         case .refused(let failure):
-            return reject(HandshakeRejection(failure), header.requestID, output: &output)
+            return reject(failure, header.requestID, output: &output)
         }
         switch node.handleHello(hello, from: address) {
         case .success(let welcome):
@@ -331,12 +331,12 @@ package struct RPCSession {
             (isAuthenticated, decoder) = (true, FrameDecoder(limit: FrameHeader.maxFrameSize))
             announcedEpoch = welcome.epoch
             peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)
-        case .failure(let rejection): reject(rejection, header.requestID, output: &output)
+        case .failure(let error): reject(error, header.requestID, output: &output)
         }
     }
 
     private mutating func reject(
-        _ rejection: HandshakeRejection, _ id: UInt64, output: inout IOBuffer
+        _ rejection: GrepvineError, _ id: UInt64, output: inout IOBuffer
     ) {
         let reply = FrameHeader(kind: FrameKind.rejected.rawValue, requestID: id)
         output.appendFrame(reply, body: rejection.encoded())

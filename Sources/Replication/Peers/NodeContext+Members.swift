@@ -161,10 +161,10 @@ extension NodeContext {
     /// Validates the hello of an incoming connection and returns the welcome or the rejection.
     package func handleHello(
         _ hello: HandshakeHello, from address: String, isPersistent: Bool
-    ) -> Result<HandshakeWelcome, HandshakeRejection> {
+    ) -> Result<HandshakeWelcome, GrepvineError> {
         if let rejection = rejection(of: hello) {
             if hello.role == .node, hello.cluster == configuration.cluster,
-                rejection.failure.code == .wrongCluster
+                rejection.code == .wrongCluster
             {
                 peers.lastForeignHello = (hello.name, now.instant)
             }
@@ -172,7 +172,7 @@ extension NodeContext {
                 .warning, "handshake-rejected",
                 [
                     "caller": .text(hello.name), "address": .text(address),
-                    "reason": .text(rejection.failure.message),
+                    "reason": .text(rejection.message),
                 ])
             return .failure(rejection)
         }
@@ -215,7 +215,7 @@ extension NodeContext {
             : ProtocolVersion.supported
     }
 
-    private func rejection(of hello: HandshakeHello) -> HandshakeRejection? {
+    private func rejection(of hello: HandshakeHello) -> GrepvineError? {
         let ours = ProtocolVersion.supported
         guard ProtocolVersion.common(ours, hello.protocols) != nil else {
             return .unsupportedProtocol(ours: ours, theirs: hello.protocols)
@@ -260,7 +260,7 @@ extension HandshakeHello {
         node.map { MemberIdentity(id: $0, bootEpoch: bootEpoch) }
     }
 
-    fileprivate func rejection(_ reason: String) -> HandshakeRejection {
-        HandshakeRejection(.notApplied(.badRequest, "handshake rejected: node \(name) \(reason)"))
+    fileprivate func rejection(_ reason: String) -> GrepvineError {
+        .notApplied(.badRequest, "handshake rejected: node \(name) \(reason)")
     }
 }

@@ -64,7 +64,7 @@ extension GrepvineServer {
                 .unauthenticated, "\(message); use --tls-dir or --tls-ca")
             session.connection.output.appendFrame(
                 FrameHeader(kind: FrameKind.rejected.rawValue, requestID: 0),
-                body: HandshakeRejection(failure).encoded())
+                body: failure.encoded())
         }
     }
 

@@ -65,9 +65,9 @@ struct SeedConnectivityCheck {
         case .invalid: return Self.notGrepvine
         case .frame(let header, let body, _):
             if header.kind == FrameKind.rejected.rawValue,
-                let rejection = try? HandshakeRejection(decoding: body)
+                let rejection = try? GrepvineError(decoding: body)
             {
-                return "rejects this node: \(rejection.failure.message)"
+                return "rejects this node: \(rejection.message)"
             }
             guard header.kind == FrameKind.welcome.rawValue,
                 let welcome = try? HandshakeWelcome(decoding: body)

@@ -23,8 +23,8 @@ enum MessageCorpus {
     ]
 
     static let rejections = [
-        HandshakeRejection.wrongCluster(ours: "red", oursID: nil, theirs: "blue", theirsID: id),
-        HandshakeRejection.unsupportedProtocol(ours: 1...2, theirs: 3...4),
+        GrepvineError.wrongCluster(ours: "red", oursID: nil, theirs: "blue", theirsID: id),
+        GrepvineError.unsupportedProtocol(ours: 1...2, theirs: 3...4),
     ]
 
     private static let jobs: [Job] = {
@@ -375,7 +375,7 @@ enum MessageKind: CaseIterable, Sendable {
             switch self {
             case .hello: (try? HandshakeHello(decoding: bytes))?.encoded()
             case .welcome: (try? HandshakeWelcome(decoding: bytes))?.encoded()
-            case .rejection: (try? HandshakeRejection(decoding: bytes))?.encoded()
+            case .rejection: (try? GrepvineError(decoding: bytes))?.encoded()
             case .request: (try? Request(decoding: bytes))?.encoded()
             case .response: (try? Response(decoding: bytes))?.encoded()
             }

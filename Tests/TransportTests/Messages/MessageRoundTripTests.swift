@@ -16,9 +16,9 @@ struct MessageRoundTripTests {
     }
 
     @Test("a handshake rejection round-trips", arguments: MessageCorpus.rejections)
-    func rejection(_ rejection: HandshakeRejection) throws {
+    func rejection(_ rejection: GrepvineError) throws {
         #expect(
-            try rejection.encoded().withUnsafeBytes { try HandshakeRejection(decoding: $0) }
+            try rejection.encoded().withUnsafeBytes { try GrepvineError(decoding: $0) }
                 == rejection)
     }
 
@@ -90,17 +90,16 @@ struct MessageRoundTripTests {
 
     @Test("a rejection names both clusters, and both IDs when only the IDs differ")
     func rejectionsNameBoth() {
-        let names = HandshakeRejection.wrongCluster(
+        let names = GrepvineError.wrongCluster(
             ours: "red", oursID: MessageCorpus.id, theirs: "blue", theirsID: nil)
-        #expect(names.failure.message.contains("\"red\""))
-        #expect(names.failure.message.contains("\"blue\""))
+        #expect(names.message.contains("\"red\""))
+        #expect(names.message.contains("\"blue\""))
         let other = NodeID(high: 1, low: 2)
-        let ids = HandshakeRejection.wrongCluster(
+        let ids = GrepvineError.wrongCluster(
             ours: "red", oursID: MessageCorpus.id, theirs: "red", theirsID: other)
-        #expect(ids.failure.message.contains(MessageCorpus.id.description))
-        #expect(ids.failure.message.contains(other.description))
-        let versions = HandshakeRejection.unsupportedProtocol(ours: 1...2, theirs: 3...4).failure
-            .message
+        #expect(ids.message.contains(MessageCorpus.id.description))
+        #expect(ids.message.contains(other.description))
+        let versions = GrepvineError.unsupportedProtocol(ours: 1...2, theirs: 3...4).message
         #expect(versions.contains("1 to 2") && versions.contains("3 to 4"))
     }
 

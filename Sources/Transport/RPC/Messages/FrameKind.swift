@@ -11,7 +11,7 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     /// The reply that accepts a handshake; the body is a `HandshakeWelcome`.
     package static let welcome = FrameKind(rawValue: 2)
     /// The reply that rejects a handshake and ends the connection; the body is a
-    /// `HandshakeRejection`.
+    /// `GrepvineError`.
     package static let rejected = FrameKind(rawValue: 3)
     package static let request = FrameKind(rawValue: 10)
     package static let response = FrameKind(rawValue: 11)

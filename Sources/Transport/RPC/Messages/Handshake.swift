@@ -94,37 +94,31 @@ package struct HandshakeWelcome: Hashable, Sendable {
     }
 }
 
-/// The reply that rejects a `HandshakeHello` and ends the connection.
-package struct HandshakeRejection: Error, Hashable {
-    package var failure: GrepvineError
-
-    package init(_ failure: GrepvineError) { self.failure = failure }
-
+/// The failures with which a node rejects a `HandshakeHello` and ends the connection.
+extension GrepvineError {
     /// Creates the rejection for a caller that expects a different cluster. The message includes
     /// both cluster names, and both IDs if the names are equal.
     package static func wrongCluster(
         ours: String, oursID: NodeID?, theirs: String, theirsID: NodeID?
-    ) -> HandshakeRejection {
+    ) -> Self {
         let idsDiffer = ours == theirs
         let our = name(ours, idsDiffer ? oursID : nil)
         let their = name(theirs, idsDiffer ? theirsID : nil)
-        return HandshakeRejection(
-            GrepvineError.notApplied(
-                .wrongCluster,
-                "this node belongs to cluster \(our), the caller expected cluster \(their)"))
+        return .notApplied(
+            .wrongCluster,
+            "this node belongs to cluster \(our), the caller expected cluster \(their)")
     }
 
     /// Creates the rejection for a caller with no protocol version in common. The message includes
     /// both version ranges.
     package static func unsupportedProtocol(
         ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>
-    ) -> HandshakeRejection {
-        HandshakeRejection(
-            GrepvineError.notApplied(
-                .unsupportedProtocol,
-                "this node supports protocol versions \(ours.lowerBound) to"
-                    + " \(ours.upperBound), the caller supports \(theirs.lowerBound) to"
-                    + " \(theirs.upperBound)"))
+    ) -> Self {
+        .notApplied(
+            .unsupportedProtocol,
+            "this node supports protocol versions \(ours.lowerBound) to"
+                + " \(ours.upperBound), the caller supports \(theirs.lowerBound) to"
+                + " \(theirs.upperBound)")
     }
 
     private static func name(_ cluster: String, _ id: NodeID?) -> String {
@@ -205,12 +199,10 @@ extension HandshakeWelcome: MsgpackMessage {
     }
 }
 
-extension HandshakeRejection: MsgpackMessage {
-    package func write(to writer: inout MsgpackWriter) {
-        writer.write(failure)
-    }
+extension GrepvineError: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) { writer.write(self) }
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
-        HandshakeRejection(try reader.readFailure())
+        try reader.readFailure()
     }
 }
