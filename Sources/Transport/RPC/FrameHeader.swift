@@ -57,12 +57,11 @@ package struct FrameHeader: Hashable, Sendable {
 
     package init(
         kind: UInt8, requestID: UInt64, epoch: UInt64 = 0, clock: UInt64 = 0,
-        deadline: UInt32 = 0, trace: TraceContext = .none, flags: FrameFlags = [],
-        version: UInt8 = FrameHeader.currentVersion
+        deadline: UInt32 = 0, trace: TraceContext = .none, flags: FrameFlags = []
     ) {
         self.kind = kind
         self.flags = flags
-        self.version = version
+        version = Self.currentVersion
         self.requestID = requestID
         self.epoch = epoch
         self.clock = clock

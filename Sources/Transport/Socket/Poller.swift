@@ -71,10 +71,10 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     }
 
     /// Blocks until an event occurs or `timeout` elapses (nil waits indefinitely), and returns the
-    /// number of events. Read them through the subscript before the next wait. Unless `isExact`,
-    /// the timeout is rounded up to a millisecond, which coalesces timers with nearby deadlines.
-    package func wait(timeout: Duration?, isExact: Bool = false) throws(SocketError) -> Int {
-        let nanoseconds = timeout.map { Self.nanoseconds($0, isExact: isExact) } ?? -1
+    /// number of events. Read them through the subscript before the next wait.
+    /// The timeout is rounded up to a millisecond, which coalesces timers with nearby deadlines.
+    package func wait(timeout: Duration?) throws(SocketError) -> Int {
+        let nanoseconds = timeout.map { Self.nanoseconds($0) } ?? -1
         let count = grepvine_poll_wait(handle, events.baseAddress, Int32(events.count), nanoseconds)
         return Int(try checked(count, .poll))
     }
@@ -83,8 +83,8 @@ package struct Poller: ~Copyable, @unchecked Sendable {
         PollEvent(token: events[index].token, ready: events[index].ready)
     }
 
-    private static func nanoseconds(_ timeout: Duration, isExact: Bool) -> Int64 {
+    private static func nanoseconds(_ timeout: Duration) -> Int64 {
         let nanoseconds = min(max(timeout.wholeNanoseconds, 0), 1_000_000_000_000_000)
-        return isExact ? nanoseconds : (nanoseconds + 999_999) / 1_000_000 * 1_000_000
+        return (nanoseconds + 999_999) / 1_000_000 * 1_000_000
     }
 }
