@@ -240,7 +240,9 @@ let package = Package(
                 "Grepvine", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
                 "GrepvineReports",
             ]),
-        .testTarget(name: "TestSupport", swiftSettings: common),
+        .testTarget(
+            name: "TestSupport", dependencies: ["GrepvineDistCore", "GrepvineTransport"],
+            swiftSettings: common),
         tests("Repository", []),
         tests(
             "CommandLine",

@@ -1,5 +1,6 @@
 import Grepvine
 import GrepvineTransport
+import TestSupport
 
 /// A set of scripted nodes that share one topology.
 struct FakeCluster {

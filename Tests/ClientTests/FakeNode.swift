@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
+import TestSupport
 
 /// A scripted node that serves a real loopback socket on its own thread.
 final class FakeNode: @unchecked Sendable {

@@ -1,5 +1,6 @@
 import Grepvine
 import GrepvineTransport
+import TestSupport
 import Testing
 
 /// Tests which owners a read queries and which calls the client leaves to a coordinator node.

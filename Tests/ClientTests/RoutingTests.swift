@@ -1,5 +1,6 @@
 import Grepvine
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @Suite("Routing", .timeLimit(.minutes(5)))

@@ -1,6 +1,7 @@
 import Grepvine
 import GrepvineTransport
 import Synchronization
+import TestSupport
 import Testing
 
 /// Tests how the client follows changes of members and owners, against scripted nodes.

@@ -1,5 +1,6 @@
 import Grepvine
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @Suite("A client with a zone")

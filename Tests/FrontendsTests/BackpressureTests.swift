@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine

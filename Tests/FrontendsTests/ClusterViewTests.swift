@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineReports
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine

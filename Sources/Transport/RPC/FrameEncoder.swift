@@ -44,12 +44,3 @@ extension IOBuffer {
         appendFrame(header, body: compressed)
     }
 }
-
-/// Encodes a frame as a byte array, for code that is not on the hot path.
-package enum FrameEncoder {
-    package static func encode(_ header: FrameHeader, body: [UInt8]) -> [UInt8] {
-        var buffer = IOBuffer(capacity: FrameHeader.size + body.count)
-        buffer.appendFrame(header, body: body)
-        return buffer.bytes
-    }
-}

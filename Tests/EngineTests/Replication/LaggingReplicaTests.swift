@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 
 /// Sample messages that cover every case, with each optional field both present and absent.
 enum MessageCorpus {
