@@ -1,5 +1,5 @@
 /// The unique 128-bit identifier of a node. IDs are totally ordered and never reused.
-package struct NodeID: Hashable, Comparable, Sendable, Codable {
+package struct NodeID: Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     package let high: UInt64
     package let low: UInt64
 
@@ -11,9 +11,7 @@ package struct NodeID: Hashable, Comparable, Sendable, Codable {
     package static func < (left: NodeID, right: NodeID) -> Bool {
         (left.high, left.low) < (right.high, right.low)
     }
-}
 
-extension NodeID: CustomStringConvertible {
     package var description: String { high.hexadecimal + low.hexadecimal }
 
     /// The first eight hexadecimal digits, for display.

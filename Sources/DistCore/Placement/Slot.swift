@@ -48,7 +48,7 @@ package struct Slot: Hashable, Comparable, Sendable, Validated {
 
 /// A range of sixteen contiguous slots, equivalent to a Dynamo partition or Riak vnode. It is the
 /// unit of ownership, digests, data transfer and anti-entropy.
-package struct Partition: Hashable, Comparable, Sendable, Validated {
+package struct Partition: Hashable, Comparable, Sendable, Validated, CustomStringConvertible {
     package let number: UInt16
 
     package static let count = 1024
@@ -69,8 +69,6 @@ package struct Partition: Hashable, Comparable, Sendable, Validated {
     package static let all: [Partition] = (0..<UInt16(count)).map(Partition.init(number:))
 
     package var isValid: Bool { number < Self.count }
-}
 
-extension Partition: CustomStringConvertible {
     package var description: String { "\(number)" }
 }

@@ -81,9 +81,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     package func record(of key: GrepvineKey) -> Record? {
         record ?? (state == .tombstone ? .tombstone(key, version) : nil)
     }
-}
 
-extension ReplicaReadReply {
     /// Keeps the reply of an in-sync replica from counting, because its key is locked.
     package mutating func markProvisional() {
         if !isRecovering { (isRecovering, isProvisional) = (true, true) }

@@ -235,9 +235,7 @@ package struct WriteCoordinator: Sendable {
         case conflict(GrepvineVersion, isDefinite: Bool)
         case failed(QuorumFailure)
     }
-}
 
-extension WriteCoordinator {
     /// Owners that hold the version, or held it until a newer one arrived.
     package var holders: [NodeID] { selectOwners(byReply: { $0?.isAck ?? false }) }
 

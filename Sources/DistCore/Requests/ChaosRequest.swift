@@ -1,5 +1,5 @@
 /// A probability, stored in integer millionths so that results are the same on every machine.
-package struct Probability: Hashable, Comparable, Sendable, Validated {
+package struct Probability: Hashable, Comparable, Sendable, Validated, CustomStringConvertible {
     package let millionths: UInt32
 
     /// Returns nil if the probability would exceed 1.
@@ -23,9 +23,7 @@ package struct Probability: Hashable, Comparable, Sendable, Validated {
     }
 
     package var isValid: Bool { self <= .always }
-}
 
-extension Probability: CustomStringConvertible {
     /// The probability as a percentage with at most four decimal places, such as `10%` or `0.5%`.
     package var description: String { (Double(millionths) / 10_000).decimalText + "%" }
 }
@@ -59,7 +57,7 @@ package struct LinkFaults: Hashable, Sendable, Validated {
 }
 
 /// The traffic directions that a fault applies to, relative to the node that injects it.
-package struct ChaosDirections: OptionSet, Hashable, Sendable, Validated {
+package struct ChaosDirections: OptionSet, Hashable, Sendable, Validated, CustomStringConvertible {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -69,9 +67,7 @@ package struct ChaosDirections: OptionSet, Hashable, Sendable, Validated {
     package static let both: ChaosDirections = [.incoming, .outgoing]
 
     package var isValid: Bool { !isEmpty && isSubset(of: .both) }
-}
 
-extension ChaosDirections: CustomStringConvertible {
     package var description: String {
         switch self {
         case .incoming: "in"

@@ -14,9 +14,7 @@ package struct GrepPosition: Hashable, Sendable {
         self.line = line
         self.matchingLines = matchingLines
     }
-}
 
-extension GrepPosition {
     /// Returns whether this position's document comes before that of `other`.
     package func precedes(_ other: GrepPosition) -> Bool { (rank, key) < (other.rank, other.key) }
 }

@@ -77,9 +77,7 @@ package enum Request: Hashable, Sendable {
     indirect case ingest(IngestBatch)
     /// Reads or writes a system record. Only code inside a node sends this; it has no encoding.
     indirect case systemRecord(SystemRecordRequest)
-}
 
-extension Request {
     /// Whether the request is safe to retry after a lost response. The requests that name a stream
     /// are valid only on the connection that opened it.
     package var isRead: Bool {
@@ -143,9 +141,7 @@ package enum Response: Hashable, Sendable {
     indirect case access(AccessReport)
     indirect case ingested(IngestResult)
     case failure(GrepvineError)
-}
 
-extension Response {
     /// The response as a client may see it: its topology has no users and tokens.
     package var withoutAccounts: Response {
         switch self {

@@ -1,14 +1,12 @@
 /// A malformed or oversized RESP reply.
-package enum RESPReplyError: Error, Hashable, Sendable {
+package enum RESPReplyError: Error, Hashable, Sendable, CustomStringConvertible {
     case unknownType(UInt8)
     case invalidLength
     case lineTooLong
     case tooLong(limit: Int)
     case tooDeep(limit: Int)
     case invalidValue
-}
 
-extension RESPReplyError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .unknownType(let byte): "unknown reply type 0x\(String(byte, radix: 16))"

@@ -24,9 +24,7 @@ package indirect enum RESPValue: Hashable, Sendable {
             self.value = value
         }
     }
-}
 
-extension RESPValue {
     /// The text of a simple, bulk or verbatim string, an error or a big number; nil for other
     /// types.
     package var text: String? {

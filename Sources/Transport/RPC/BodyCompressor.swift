@@ -45,13 +45,11 @@ package final class BodyCompressor {
 }
 
 /// An error in decompressing a frame body.
-package enum DecompressionError: Error, Hashable, Sendable {
+package enum DecompressionError: Error, Hashable, Sendable, CustomStringConvertible {
     case truncated
     case tooLarge(declared: Int, limit: Int)
     case corrupt
-}
 
-extension DecompressionError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .truncated: "compressed body is too short for its size prefix"

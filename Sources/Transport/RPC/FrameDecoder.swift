@@ -1,15 +1,13 @@
 import CPOSIX
 
 /// A malformed RPC frame. Nothing received after it on the same connection can be trusted.
-package enum FrameError: Error, Hashable, Sendable {
+package enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
     case tooShort(declared: Int)
     case tooLong(declared: Int, limit: Int)
     case unsupportedVersion(UInt8)
     case reservedBits
     case badChecksum
-}
 
-extension FrameError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .tooShort(let declared):

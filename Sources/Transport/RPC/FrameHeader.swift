@@ -68,9 +68,7 @@ package struct FrameHeader: Hashable, Sendable {
         self.deadline = deadline
         self.trace = trace
     }
-}
 
-extension FrameHeader {
     /// The byte offset of the checksum field in the header.
     static let checksumOffset = 36
 

@@ -186,9 +186,7 @@ package struct MsgpackReader: ~Copyable {
         _ = try peek()
         advance()
     }
-}
 
-extension MsgpackReader {
     private static func slice(
         _ start: UnsafePointer<CChar>?, _ count: UInt32
     ) -> UnsafeRawBufferPointer {

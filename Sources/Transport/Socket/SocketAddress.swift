@@ -2,7 +2,7 @@ package import CPOSIX
 package import GrepvineDistCore
 
 /// A numeric IPv4 or IPv6 address and port, stored as a compact value.
-package struct SocketAddress: Hashable, Sendable {
+package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     let high: UInt64
     let low: UInt64
     let scope: UInt32
@@ -40,8 +40,6 @@ package struct SocketAddress: Hashable, Sendable {
         }
         return GrepvineAddress(host: host, port: port)
     }
-}
 
-extension SocketAddress: CustomStringConvertible {
     package var description: String { address.description }
 }

@@ -1,7 +1,7 @@
 import CPOSIX
 
 /// A failed socket system call or host name lookup.
-package struct SocketError: Error, Hashable, Sendable {
+package struct SocketError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kind of call that failed.
     package enum Operation: String, Hashable, Sendable {
         case poll, wake, listen, accept, connect, bind, resolve, receive
@@ -23,9 +23,7 @@ package struct SocketError: Error, Hashable, Sendable {
     /// Whether the process or the system has run out of file descriptors. Retry `accept` only after
     /// a descriptor has been closed.
     package var isOutOfDescriptors: Bool { code == EMFILE || code == ENFILE }
-}
 
-extension SocketError: CustomStringConvertible {
     package var description: String {
         let context = address.isEmpty ? operation.rawValue : "\(operation.rawValue) \(address)"
         return "\(context): \(reason)"

@@ -1,5 +1,5 @@
 /// Identifies a gossip encryption key without revealing it: the first four bytes of the key's hash.
-package struct KeyID: Hashable, Comparable, Sendable, Codable {
+package struct KeyID: Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     package let rawValue: UInt32
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -13,9 +13,7 @@ package struct KeyID: Hashable, Comparable, Sendable, Codable {
     }
 
     package static func < (left: KeyID, right: KeyID) -> Bool { left.rawValue < right.rawValue }
-}
 
-extension KeyID: CustomStringConvertible {
     package var description: String {
         String(UInt64(rawValue).hexadecimal.suffix(8))
     }
