@@ -36,7 +36,13 @@ final class RecordingHooks: GrepvineMetricsRecorder, GrepvineTracer {
 
     var logger: GrepvineLogger { GrepvineLogger(minimum: minimum) { [events] in events.add($0) } }
 
-    var all: GrepvineHooks { GrepvineHooks(logger: logger, metrics: self, tracer: self) }
+    var all: GrepvineHooks {
+        var hooks = GrepvineHooks()
+        hooks.logger = logger
+        hooks.metrics = self
+        hooks.tracer = self
+        return hooks
+    }
 
     /// Returns the updates of a client's series, named without its prefix and `client` label.
     func values(_ name: String, _ labels: String...) -> [Double] {

@@ -9,13 +9,5 @@ public struct GrepvineHooks: Sendable {
     /// The factory of spans. Only a client uses it.
     public var tracer: (any GrepvineTracer)?
 
-    /// Creates a set of hooks. Those that are omitted are unset.
-    package init(
-        logger: GrepvineLogger? = nil, metrics: (any GrepvineMetricsRecorder)? = nil,
-        tracer: (any GrepvineTracer)? = nil
-    ) {
-        self.logger = logger
-        self.metrics = metrics
-        self.tracer = tracer
-    }
+    package init() {}
 }

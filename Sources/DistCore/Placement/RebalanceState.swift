@@ -65,15 +65,20 @@ package struct RebalanceState: Hashable, Sendable {
 /// The settings that have one value in the whole cluster, by name and in their textual form.
 package struct ClusterSettings: Hashable, Sendable {
     /// Increases with every change. Version 0 has no values, and each node uses its own flags.
-    package var version: UInt64 = 0
-    package var values: [String: String] = [:]
+    package var version: UInt64
+    package var values: [String: String]
     /// The users and tokens by name, as `Account.encoded` gives them. Clients never receive these.
-    package var accounts: [String: String] = [:]
+    package var accounts: [String: String]
     /// The prefix rules as `PrefixRule.encoded` gives them, by prefix in hexadecimal. Clients
     /// receive these only in a `TopologyReport`.
-    package var rules: [String: String] = [:]
+    package var rules: [String: String]
 
-    package init() {}
+    package init(
+        version: UInt64 = 0, values: [String: String] = [:], accounts: [String: String] = [:],
+        rules: [String: String] = [:]
+    ) {
+        (self.version, self.values, self.accounts, self.rules) = (version, values, accounts, rules)
+    }
 }
 
 // The encodings of these types in a topology, which also determine its digest. Every move
@@ -120,12 +125,6 @@ extension RebalanceState: WireValue {
 
 extension ClusterSettings: WireStruct {
     package static let layout = WireLayout(
-        Self.init(_:_:_:_:), \.version, \.values, \.accounts, \.rules)
+        Self.init(version:values:accounts:rules:), \.version, \.values, \.accounts, \.rules)
 
-    private init(
-        _ version: UInt64, _ values: [String: String], _ accounts: [String: String],
-        _ rules: [String: String]
-    ) {
-        (self.version, self.values, self.accounts, self.rules) = (version, values, accounts, rules)
-    }
 }

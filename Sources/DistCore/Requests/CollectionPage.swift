@@ -13,10 +13,9 @@ package struct CollectionPage: Hashable, Sendable {
     /// The record that lists the collection's chunks, as read by the node if the request had none.
     package var root: StoredEntry?
 
-    package init(bytes: [UInt8], next: Int?, root: StoredEntry? = nil) {
+    package init(bytes: [UInt8], next: Int?) {
         self.bytes = bytes
         self.next = next
-        self.root = root
     }
 
     package var reply: CommandReply {
