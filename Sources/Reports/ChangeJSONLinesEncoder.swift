@@ -136,5 +136,4 @@ package struct ChangeJSONLinesEncoder {
         buffer.append("\"}\n")
         self.value = nil
     }
-
 }

@@ -64,5 +64,4 @@ struct PlacementNodes {
         let own = member.host.isEmpty ? member.id.description : ""
         return [member.zone, member.host, own].joined(separator: "\0")
     }
-
 }

@@ -126,5 +126,4 @@ extension RebalanceState: WireValue {
 extension ClusterSettings: WireStruct {
     package static let layout = WireLayout(
         Self.init(version:values:accounts:rules:), \.version, \.values, \.accounts, \.rules)
-
 }

@@ -48,7 +48,6 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         let digest = SHA256.digest(of: Array("grepvine gossip key".utf8) + bytes)
         return KeyID(rawValue: digest[..<4].reduce(0) { $0 << 8 | UInt32($1) })
     }
-
 }
 
 extension GrepvineSecretKey: CustomReflectable {

@@ -71,8 +71,8 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     }
 
     /// Blocks until an event occurs or `timeout` elapses (nil waits indefinitely), and returns the
-    /// number of events. Read them through the subscript before the next wait.
-    /// The timeout is rounded up to a millisecond, which coalesces timers with nearby deadlines.
+    /// number of events. Read them through the subscript before the next wait. The timeout is
+    /// rounded up to a millisecond, which coalesces timers with nearby deadlines.
     package func wait(timeout: Duration?) throws(SocketError) -> Int {
         let nanoseconds = timeout.map { Self.nanoseconds($0) } ?? -1
         let count = grepvine_poll_wait(handle, events.baseAddress, Int32(events.count), nanoseconds)

@@ -63,7 +63,6 @@ extension JobSpecification: WireMessage {
 extension JobOwner: WireStruct {
     package static let layout = WireLayout(
         Self.init, \.name, \.generation, \.epoch, \.searchScope, \.writeScope)
-
 }
 
 extension JobPart: WireStruct {

@@ -124,7 +124,6 @@ package struct WriteReplyMessage {
         default: return nil
         }
     }
-
 }
 
 /// The body of a `read` frame: an 8-byte flag that requests the value, then the key.
