@@ -148,7 +148,7 @@ extension ClusterHealth.MemberHealth {
     fileprivate var certificateWarnings: [String] {
         var warnings: [String] = []
         if let days = certificateDaysLeft, (0..<30).contains(days) {
-            let time = days == 0 ? "less than a day" : days == 1 ? "1 day" : "\(days) days"
+            let time = days == 0 ? "less than a day" : days.counted("day")
             warnings.append("\(member.name): its certificate expires in \(time); renew it")
         }
         if settings.contains(where: {

@@ -56,7 +56,7 @@ extension GrepSummary {
 
     var gapDescription: String {
         if missing.isEmpty, reasons.contains(.groups) { return "too many or too long groups" }
-        let values = "\(unreadableValues) unreadable \(unreadableValues == 1 ? "value" : "values")"
+        let values = unreadableValues.counted("unreadable value")
         guard !coversAllPartitions else { return values }
         let suffix = unreadableValues > 0 ? "; \(values)" : ""
         return "\(missingPartitions) of \(Partition.count) partitions were not searched completely"

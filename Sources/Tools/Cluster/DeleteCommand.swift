@@ -75,11 +75,8 @@ extension Invocation {
             return .negative
         }
         console.printMessage("\(preview.summary):\n\(preview.keyLines.dropLast())")
-        let keys = count == 1 ? "key" : "keys"
-        throw CommandError(
-            "\(count.grouped) \(keys) would be deleted; nothing was deleted;"
-                + " use --yes to confirm"
-        )
+        let keys = count.counted("key", grouped: true)
+        throw CommandError("\(keys) would be deleted; nothing was deleted; use --yes to confirm")
     }
 }
 

@@ -32,7 +32,7 @@ package struct GrepOutcome: Hashable {
         if summary.reasons.contains(.unreadable) {
             let count = summary.unreadableValues
             messages.append(
-                "incomplete: \(count) compressed \(count == 1 ? "value is" : "values are")"
+                "incomplete: \(count.counted("compressed value is", "compressed values are"))"
                     + " unreadable and may hide a match; list the keys with"
                     + " `grepvine grep --unreadable`")
         }
@@ -43,7 +43,7 @@ package struct GrepOutcome: Hashable {
         }
         if case let count = summary.untestedValues, count > 0 {
             messages.append(
-                "not tested: \(count) \(count == 1 ? "value" : "values") that the JSON path could"
+                "not tested: \(count.counted("value")) that the JSON path could"
                     + " not read as a document")
         }
         if let note = Self.note(onUnrecognized: summary.unrecognizedValues) {
@@ -74,8 +74,7 @@ package struct GrepOutcome: Hashable {
     /// Returns the message about a number of unrecognized values; nil if there are none.
     static func note(onUnrecognized count: Int) -> String? {
         guard count > 0 else { return nil }
-        return
-            "not recognized: \(count) binary \(count == 1 ? "value" : "values") of unknown format"
+        return "not recognized: \(count.counted("binary value")) of unknown format"
             + " may hide a match; list by key prefix with `grepvine grep --unrecognized`"
     }
 
@@ -97,8 +96,7 @@ package struct GrepOutcome: Hashable {
                 case .unreadable, .groups: nil
                 }
             }
-        let count = summary.missing.count
-        return "\(count) partition\(count == 1 ? "" : "s") not fully searched: "
+        return "\(summary.missing.count.counted("partition")) not fully searched: "
             + reasons.joined(separator: "; ") + ": "
             + ranges(summary.missing.map { Int($0.number) })
     }

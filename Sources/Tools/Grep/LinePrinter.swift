@@ -158,7 +158,7 @@ extension LinePrinter {
         } else {
             let end = shown.endIndex
             let more = matches.count { $0.lowerBound >= end }
-            bytes += " [... \(more) more \(more == 1 ? "match" : "matches")]".utf8
+            bytes += " [... \(more.counted("more match", "more matches"))]".utf8
         }
     }
 }

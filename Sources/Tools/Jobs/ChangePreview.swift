@@ -53,12 +53,11 @@ struct ChangePreview {
     var count: Int { all.count }
 
     var summary: String {
-        let total =
-            count == 1 ? "1 document matches" : "\(count.grouped) documents match"
+        let total = count.counted("document matches", "documents match", grouped: true)
         guard collections.count > 0 else { return total }
-        let noun = collections.count == 1 ? "collection with all its" : "collections with all their"
-        return
-            "\(total), including \(collections.count.grouped) whole \(noun) elements"
+        let whole = collections.count.counted(
+            "whole collection with all its", "whole collections with all their", grouped: true)
+        return "\(total), including \(whole) elements"
     }
 
     /// One line for each of the first collections and of the first other documents.
@@ -72,7 +71,7 @@ struct ChangePreview {
     var warning: String? {
         let count = all.unreadableValues
         guard count > 0 else { return nil }
-        let values = count == 1 ? "1 value is" : "\(count.grouped) values are"
+        let values = count.counted("value is", "values are", grouped: true)
         let keys = Self.lines(unreadableKeys.map { "\($0)" }, of: count).dropLast()
         return "incomplete: \(values) unreadable and may hide a match (--unreadable):\n\(keys)"
     }
@@ -81,7 +80,7 @@ struct ChangePreview {
     var untestedNote: String? {
         let count = all.untestedValues
         guard count > 0 else { return nil }
-        return "left alone: \(count.grouped) \(count == 1 ? "key" : "keys") that the"
+        return "left alone: \(count.counted("key", grouped: true)) that the"
             + " conditions could not test, or in which they select only some elements"
     }
 

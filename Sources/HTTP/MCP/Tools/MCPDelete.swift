@@ -109,7 +109,7 @@ struct MCPPrefixDelete: MCPToolRun {
 
 extension MCPResult {
     fileprivate init(deleted: Int, _ coverage: MCPCoverage) {
-        self.init(coverage, lines: ["Deleted \(deleted) \(deleted == 1 ? "key" : "keys")."]) {
+        self.init(coverage, lines: ["Deleted \(deleted.counted("key"))."]) {
             $0.member("deleted", deleted)
         }
     }

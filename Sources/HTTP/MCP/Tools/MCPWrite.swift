@@ -152,8 +152,7 @@ struct MCPWrite: MCPToolRun {
 
     private func result(_ written: GrepvineVersion) -> MCPResult {
         let name = MCPKeyText.encoded(key.bytes)
-        let action =
-            replacements.map { "Replaced \($0) \($0 == 1 ? "occurrence" : "occurrences") in" }
+        let action = replacements.map { "Replaced \($0.counted("occurrence")) in" }
         return MCPResult(nil, lines: ["\(action ?? "Wrote") \(name) (version \(written))."]) {
             $0.member("key", name)
             $0.member("version", written.description)
