@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// One pass over a document that normalises it and checks it against a schema.
 ///
 /// Changes replace ranges of the original in ascending order, so all other bytes stay as they are,
@@ -125,13 +127,15 @@ struct SchemaValidator {
         var count = 0
         while reader.nextElement() {
             guard count < schema.maxItems else {
-                throw Self.violation("the array has more than \(schema.maxItems) items (maxItems)")
+                throw Self.violation(
+                    "the array has more than \(schema.maxItems.counted("item")) (maxItems)")
             }
             do { try checkValue(schema.items) } catch { throw error.inside(String(count).utf8) }
             count += 1
         }
         guard count >= schema.minItems else {
-            throw Self.violation("the array has fewer than \(schema.minItems) items (minItems)")
+            throw Self.violation(
+                "the array has fewer than \(schema.minItems.counted("item")) (minItems)")
         }
     }
 

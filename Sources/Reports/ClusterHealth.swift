@@ -52,7 +52,7 @@ package struct ClusterHealth: Sendable {
         singleCopies.bytes = reports.map(\.witnessedBytes).reduce(0, &+) / max(1, copies - 1)
         let alive = nodes.count { $0.member.liveness == .alive }
         title =
-            "cluster \(topology.cluster): \(alive) of \(nodes.count) members alive,"
+            "cluster \(topology.cluster): \(alive) of \(nodes.count.counted("member")) alive,"
             + " replication factor \(copies)"
     }
 
@@ -69,8 +69,9 @@ package struct ClusterHealth: Sendable {
             ]
         }
         let short = Partition.all.count { topology.establishedOwners(of: $0).count < copies }
-        return ["a rebalance is in progress, with \(topology.remainingMoves) moves left"]
-            + (short == 0 ? [] : ["\(short) partitions have fewer than \(copies) replicas so far"])
+        let partitions = short.counted("partition has", "partitions have")
+        return ["a rebalance is in progress, with \(topology.remainingMoves.counted("move")) left"]
+            + (short == 0 ? [] : ["\(partitions) fewer than \(copies.counted("replica")) so far"])
     }
 
     package var isHealthy: Bool { problems.isEmpty }
@@ -118,7 +119,8 @@ extension ClusterHealth.MemberHealth {
         }
         if let reported = health?.problem { return "\(member.name): \(reported)" }
         if member.recoveringPartitions > 0 {
-            return "\(member.name) is recovering \(member.recoveringPartitions) partitions"
+            return
+                "\(member.name) is recovering \(member.recoveringPartitions.counted("partition"))"
         }
         guard let health, let memoryLimit = health.memoryLimit,
             Double(health.memory) - Double(health.evictableBytes) >= Double(memoryLimit)

@@ -191,7 +191,7 @@ extension ClusterTests {
                 let created = try await Self.tool(cluster, "backup", "create", directory)
                 #expect(created.code == 3 && created.output.contains("queue is not in the backup"))
                 let verified = try await Self.tool(cluster, "backup", "verify", directory)
-                #expect(verified.output.contains("all 1 keys are valid"))
+                #expect(verified.output.contains("1 key is valid"))
                 #expect(verified.code == 3 && verified.output.contains("backup is incomplete"))
                 try #require(try redis.call("FLUSHALL") == .ok)
                 let restored = try await Self.tool(cluster, "restore", directory, "--overwrite")

@@ -78,7 +78,7 @@ final class AccessTests {
         }
         for writer in [await token("write"), await token("write")] {
             let result = await run("import \(path) --key id \(writer)")
-            #expect(result.code == .partial && result.output.hasPrefix("imported 1 documents"))
+            #expect(result.code == .partial && result.output.hasPrefix("imported 1 document,"))
             #expect(result.errors.contains(":2: permission-denied"), "\(result.errors)")
         }
         #expect(await run("get other/a").output == "theirs")

@@ -94,7 +94,7 @@ struct BenchTests {
         let report = report([BenchResult(mode: .direct, rate: 100, rounds: rounds)])
         let name = "get, 4 concurrent calls, direct: "
         #expect(
-            report.failures == [name + "1 errors, 0 misses, 0 wrong values; first error: timed out"]
+            report.failures == [name + "1 error, 0 misses, 0 wrong values; first error: timed out"]
         )
         #expect(report.overloads == [name + "reached only 50 of 100 calls/s"])
     }

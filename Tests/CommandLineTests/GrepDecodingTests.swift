@@ -36,7 +36,7 @@ struct GrepDecodingTests {
         let node = try SingleNodeFixture()
         _ = await node.run("set", "x", RawArgument(Self.xz))
         let search = await node.run("grep", "--stats", "needle")
-        #expect(search.code == .partial && search.output.hasSuffix("1 unreadable values\n"))
+        #expect(search.code == .partial && search.output.hasSuffix("1 unreadable value\n"))
         #expect(search.errors.contains("--unreadable") && !search.errors.contains("partition"))
         #expect(await node.run("get", "--decode", "x").code == .partial)
         for listing in [await node.run("grep", "--unreadable"), await node.run("keys")] {

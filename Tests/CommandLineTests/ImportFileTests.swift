@@ -145,7 +145,7 @@ struct ImportFileTests {
     @Test("the progress bar shows the job's share, and a rate without earlier work")
     func progressBar() {
         var progress = TransferProgress(
-            "documents", totalBytes: 1000, on: ToolRun.console(isTerminal: true), start: 0)
+            "document", totalBytes: 1000, on: ToolRun.console(isTerminal: true), start: 0)
         progress.update(items: 4, bytes: 400)
         progress.update(items: 5, bytes: 500)
         #expect(

@@ -161,7 +161,7 @@ struct KeyCommandTests {
         _ = await node.run("set", "k", "v")
         let status = await node.run("status")
         #expect(status.code == .success)
-        #expect(status.output.hasPrefix("healthy\n\ncluster grepvine: 1 of 1 members alive"))
+        #expect(status.output.hasPrefix("healthy\n\ncluster grepvine: 1 of 1 member alive"))
         #expect(await node.run("status", "--json").output.hasPrefix("{\"healthy\":true,"))
     }
 

@@ -64,18 +64,18 @@ struct LoadTests {
     func progress() {
         let second: Int64 = 1_000_000_000
         var log = TransferProgress(
-            "files", total: 20, totalBytes: 4096, on: ToolRun.console(isTerminal: false), start: 0)
+            "file", total: 20, totalBytes: 4096, on: ToolRun.console(isTerminal: false), start: 0)
         for _ in 0..<5 { log.add(bytes: 512) }
         #expect(log.lineIfDue(at: 4 * second) == nil)
         #expect(
             log.lineIfDue(at: 5 * second)
-                == "5 of 20 files, 2.5 KiB of 4.0 KiB, 1 files/s, 512 B/s, 15 s left\n")
+                == "5 of 20 files, 2.5 KiB of 4.0 KiB, 1 file/s, 512 B/s, 15 s left\n")
         #expect(log.lineIfDue(at: 6 * second) == nil)
         var live = TransferProgress(
-            "files", total: 1, totalBytes: 0, on: ToolRun.console(isTerminal: true), start: 0)
+            "file", total: 1, totalBytes: 0, on: ToolRun.console(isTerminal: true), start: 0)
         live.add(bytes: 0)
         #expect(
-            live.lineIfDue(at: second) == "\r\u{1b}[K1 of 1 files, 0 B, 1 files/s, 0 B/s")
+            live.lineIfDue(at: second) == "\r\u{1b}[K1 of 1 file, 0 B, 1 file/s, 0 B/s")
     }
 
     @Test("documents in flight are limited by count and bytes, but one is always allowed")

@@ -79,7 +79,7 @@ struct MigrationTests {
         ])
         let run = try await copy(source, "--max-key-size", "1k", "--dry-run=\(isDryRun)")
         #expect(run.code == .partial)
-        #expect(run.output.contains("1 keys (1 B), 0 expired or deleted, 7 not copied"))
+        #expect(run.output.contains("1 key (1 B), 0 expired or deleted, 7 not copied"))
         for line in [
             #""a\x0a" (array, database 0): Grepvine does not support RDB type 28"#,
             #""huge" (string, database 0): it has more than 1024 bytes"#, #""" (string"#,

@@ -108,7 +108,7 @@ struct FullRecoveryScenarioTests {
         let scenario = try Self.restart(withMemory: 128 << 10)
         let machine = scenario.simulator.machines[scenario.owners[2]]
         let problem = machine.process?.node.health.problem ?? ""
-        #expect(problem.contains("recovering 1 partitions") && problem.contains("out of memory"))
+        #expect(problem.contains("recovering 1 partition") && problem.contains("out of memory"))
         let members = scenario.node(scenario.nonOwner) { $0.members() } ?? []
         #expect(members.map(\.recoveringPartitions).max() == 1)
         #expect(

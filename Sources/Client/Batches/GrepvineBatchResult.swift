@@ -26,7 +26,8 @@ public struct GrepvineBatchResult: Hashable, Sendable {
         let isUnchanged = receipts.isEmpty && errors.values.allSatisfy(\.isDefinite)
         throw GrepvineError(
             failure.code,
-            cause: "\(errors.count) of \(errors.count + receipts.count) keys failed, first"
+            cause: "\(errors.count) of \((errors.count + receipts.count).counted("key")) failed,"
+                + " first"
                 + " \(key): \(failure.cause)",
             outcome: isUnchanged ? .notApplied : .partial)
     }

@@ -90,8 +90,8 @@ extension GrepvineKeyspace {
             }
             throw GrepvineError.notApplied(
                 .conflict,
-                "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
-                    + " was written")
+                "the key was modified concurrently in each of \(maxAttempts.counted("attempt"));"
+                    + " nothing was written")
         }
     }
 

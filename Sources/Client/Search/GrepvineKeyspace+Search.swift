@@ -186,9 +186,11 @@ extension Job {
             let detail = errors.last.map { ": \($0.message)" } ?? ""
             (code, cause) = (.unavailable, "job \(id) has ended as \(state.rawValue)\(detail)")
         } else if counts.rejected > 0 {
-            (code, cause) = (.permissionDenied, "\(counts.rejected) keys could not be deleted")
+            code = .permissionDenied
+            cause = "\(counts.rejected.counted("key")) could not be deleted"
         } else if counts.unreadable > 0 {
-            (code, cause) = (.badValue, "\(counts.unreadable) values could not be searched")
+            code = .badValue
+            cause = "\(counts.unreadable.counted("value")) could not be searched"
         } else {
             return nil
         }

@@ -74,7 +74,8 @@ package enum AccessDenial: Error, Hashable, Sendable {
         case .key: "No permissions to access a key"
         case .channel: "No permissions to access a channel"
         case .rateLimited(let limit):
-            "user \(user) is limited to \(limit) requests per second; nothing was executed"
+            "user \(user) is limited to \(limit.counted("request")) per second;"
+                + " nothing was executed"
         }
     }
 }

@@ -91,8 +91,8 @@ package struct QuorumFailure: Hashable, Sendable {
         // A request that was rejected before it was sent counts live replicas instead of replies.
         let countsLive = code == .unavailable && isDefinite && reached + missing.count == owners
         let progress = countsLive ? "available" : "replied"
-        return "\(level.rawValue) needs \(needed) of \(owners) replicas, \(reached) \(progress)"
-            + detail
+        return "\(level.rawValue) needs \(needed) of \(owners.counted("replica")),"
+            + " \(reached) \(progress)\(detail)"
     }
 
     private static func list(_ names: [String]) -> String { names.joined(separator: ", ") }

@@ -30,7 +30,8 @@ extension Node {
         let condition =
             notReadyReason.map { "not ready: \($0)" } ?? problem
             ?? clockSync.connectivityWarning(context)
-            ?? (behind > 0 ? "catching up: \(behind) partitions may be missing writes" : nil)
+            ?? (behind > 0
+                ? "catching up: \(behind.counted("partition")) may be missing writes" : nil)
             ?? context.locationProblem
         health.problem =
             context.secondClusterWarning ?? SettingsComparison(context)?.problem ?? condition
@@ -57,13 +58,15 @@ extension Node {
         if topology.plan != nil, topology.member(id)?.state == .joining,
             case let count = topology.incomingPartitions(of: id), count > 0
         {
-            return "joining the cluster, with \(count) partitions left to receive"
+            return "joining the cluster, with \(count.counted("partition")) left to receive"
         }
         if !context.time.isKnown, !context.isSoleOwner {
             return "synchronising its clock with the other members"
         }
         if replica.recoveringCount > 0 {
-            return "recovering \(replica.recoveringCount) partitions from their other owners"
+            let count = replica.recoveringCount
+            return "recovering \(count.counted("partition from its", "partitions from their"))"
+                + " other owners"
                 + (recovery.lacksSpace(replica) ? ", but \(ReplicaRecovery.spaceAdvice)" : "")
         }
         return context.quorumLossReason ?? context.partitionLossReason

@@ -64,7 +64,7 @@ extension HTTPProblem {
     mutating func report(_ progress: IngestResult) {
         ingestResult = progress
         guard progress.stored + progress.unconfirmed > 0 else { return }
-        detail += "; \(progress.stored) documents were stored"
+        detail += "; \(progress.stored.counted("document was", "documents were")) stored"
         if progress.unconfirmed > 0 { detail += ", and \(progress.unconfirmed) more may be" }
     }
 }

@@ -119,7 +119,7 @@ struct KeyReadHandler: HTTPHandler {
         if let (total, found) = lines?.locate(in: entry.value) {
             let numbers = found.map { "\($0.numbers.lowerBound)-\($0.numbers.upperBound)" } ?? "*"
             headers.append(HTTPHeader(Self.linesHeader, "\(numbers)/\(total)"))
-            guard let found else { throw Self.outOfRange("\(total) lines", headers) }
+            guard let found else { throw Self.outOfRange(total.counted("line"), headers) }
             body = body[found.offsets]
             // Some lines of a JSON document are not JSON.
             if type == .json { type = .text }
@@ -129,7 +129,7 @@ struct KeyReadHandler: HTTPHandler {
             let offsets = range.offsets(in: body.count)
             let numbers = offsets.map { "\($0.lowerBound)-\($0.upperBound - 1)" } ?? "*"
             headers.append(HTTPHeader("content-range", "bytes \(numbers)/\(body.count)"))
-            guard let offsets else { throw Self.outOfRange("\(body.count) bytes", headers) }
+            guard let offsets else { throw Self.outOfRange(body.count.counted("byte"), headers) }
             (status, body) = (206, body.dropFirst(offsets.lowerBound).prefix(offsets.count))
         }
         headers += [.contentType(type.mediaType), HTTPHeader("accept-ranges", "bytes")]

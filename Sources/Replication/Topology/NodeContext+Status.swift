@@ -71,7 +71,8 @@ extension NodeContext {
             owners.contains(id)
             ? "this node owns the key and serves it" : "this node forwards requests"
         let live = owners.filter { isReachable($0) }.count
-        return "\(first); \(live) of \(owners.count) owners are reachable; a read at"
+        return "\(first); \(live) of \(owners.count.counted("owner is", "owners are"))"
+            + " reachable; a read at"
             + " \(read.rawValue) waits for \(repliesNeeded(at: read, for: partition)),"
             + " a write at \(write.rawValue) goes to all and waits for"
             + " \(repliesNeeded(at: write, for: partition))"

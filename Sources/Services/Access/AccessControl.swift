@@ -97,7 +97,8 @@ package struct AccessControl {
             {
                 return GrepvineError.notApplied(
                     .rateLimited,
-                    "user \(name) has reached its limit of \(limit) connections to this node")
+                    "user \(name) has reached its limit of \(limit.counted("connection"))"
+                        + " to this node")
             }
             release(caller.session)
             sessions[caller.session] = name

@@ -54,7 +54,8 @@ package struct IngestQueue {
         let budget = self.budget ?? RequestBudget(rate: rate, now: context.now.instant)
         self.budget = budget
         guard !budget.take(now: context.now.instant) else { return nil }
-        let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
+        let requests = rate.counted("ingest request")
+        let cause = "this node is limited to \(requests) per second (ingest-rate)"
         return GrepvineError(.rateLimited, cause: cause, outcome: .notApplied)
     }
 

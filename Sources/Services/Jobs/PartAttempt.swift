@@ -94,7 +94,8 @@ struct PartAttempt {
         counts.unrecognized += batch.summary?.unrecognizedValues ?? 0
         guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
-        let text = "\(summary.missingPartitions) partitions were not searched completely"
+        let missing = summary.missingPartitions.counted("partition was", "partitions were")
+        let text = "\(missing) not searched completely"
         fail(.notApplied(GrepvineError.Code(rawValue: "incomplete"), "\(text) (\(reasons))"))
     }
 

@@ -88,8 +88,9 @@ extension ClusterView {
     private func requireNoRunningPlan() throws(GrepvineError) {
         guard !allowsNewPlan else { return }
         throw Self.refusal(
-            "a rebalance is in progress, with \(topology.remainingMoves) moves left; wait for it"
-                + " (grepvine topology --wait) or abort it (grepvine topology abort)", .conflict)
+            "a rebalance is in progress, with \(topology.remainingMoves.counted("move")) left;"
+                + " wait for it (grepvine topology --wait) or abort it (grepvine topology abort)",
+            .conflict)
     }
 
     private func admitting() throws(GrepvineError) -> Topology? {
@@ -125,7 +126,7 @@ extension ClusterView {
                 left == 0 ? "" : "; add a node, or run grepvine config set replicas \(left)"
             throw Self.refusal(
                 "without \(names(of: ids)) the cluster could keep \(left) of the"
-                    + " \(topology.replicas) replicas of each key\(advice)")
+                    + " \(topology.replicas.counted("replica")) of each key\(advice)")
         }
         return try planned(draft)
     }

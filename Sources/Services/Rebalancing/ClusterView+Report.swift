@@ -149,7 +149,7 @@ extension ClusterView {
         if voters.count * 2 <= topology.council.count {
             reasons.append(
                 "the council would have no majority: \(voters.count) of its"
-                    + " \(topology.council.count) members could vote")
+                    + " \(topology.council.count.counted("member")) could vote")
         }
         return reasons
     }

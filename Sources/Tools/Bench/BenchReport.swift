@@ -10,7 +10,7 @@ struct BenchReport {
         /// Those of the closed loop come first, and at each load the proxy's.
         var results: [BenchResult] = []
 
-        var name: String { "\(operation.rawValue), \(calls) concurrent calls" }
+        var name: String { "\(operation.rawValue), \(calls.counted("concurrent call"))" }
     }
 
     var nodes: [String]
@@ -30,7 +30,8 @@ struct BenchReport {
             ]
             guard counts != [0, 0, 0] else { return nil }
             let first = result.rounds.compactMap(\.firstError).first
-            return "\(counts[0]) errors, \(counts[1]) misses, \(counts[2]) wrong values"
+            return "\(counts[0].counted("error")), \(counts[1].counted("miss", "misses")),"
+                + " \(counts[2].counted("wrong value"))"
                 + (first.map { "; first error: \($0)" } ?? "")
         }
     }
@@ -64,7 +65,8 @@ struct BenchReport {
         let table = cells.prefix(1).map { $0.map(\.title) } + cells.map { $0.map(\.text) }
         text += TextTable.text(table)
         guard let last = rows.last?.results.last else { return text }
-        return text + "\nMedians of \(last.rounds.count) rounds ± half the interquartile range."
+        let rounds = last.rounds.count.counted("round")
+        return text + "\nMedians of \(rounds) ± half the interquartile range."
             + " Latency is in µs, \(last.rate == nil ? "in a closed loop" : "at load/s").\n"
     }
 
@@ -121,7 +123,8 @@ extension BenchReport {
             nodes: topology.members.map(\.name).sorted(),
             proxy: member?.name ?? address.map { "\($0)" },
             proxyShare: owned.map { ($0 * 100 + Partition.count / 2) / Partition.count },
-            workload: "\(values[.benchKeys].grouped) with values of \(values[.size].grouped) bytes,"
+            workload: "\(values[.benchKeys].grouped) with values of"
+                + " \(values[.size].counted("byte", grouped: true)),"
                 + " consistency \(values[.consistency]?.rawValue ?? "as set on the nodes")")
     }
 }

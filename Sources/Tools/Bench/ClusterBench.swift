@@ -30,7 +30,7 @@ struct ClusterBench {
         defer { showProgress("") }
         do {
             if !values[.skipLoad] {
-                showProgress("loading \(values[.benchKeys].grouped) keys")
+                showProgress("loading \(values[.benchKeys].counted("key", grouped: true))")
                 try await workload.load()
             }
             report.rows = try await measure(routes.filter { mode == .both || mode == $0.mode })

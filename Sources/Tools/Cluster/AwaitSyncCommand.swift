@@ -97,11 +97,15 @@ private struct SyncWaiter {
     private static func backlog(in report: RepairReport) -> String {
         var parts: [String] = []
         if report.unreachable > 0 {
-            parts.append("\(report.unreachable) partitions with an unreachable replica")
+            parts.append("\(report.unreachable.counted("partition")) with an unreachable replica")
         }
-        if report.recovering > 0 { parts.append("\(report.recovering) partitions recovering") }
-        if report.hints > 0 { parts.append("\(report.hints) hints") }
-        if report.differing > 0 { parts.append("\(report.differing) partitions differ") }
+        if report.recovering > 0 {
+            parts.append("\(report.recovering.counted("partition")) recovering")
+        }
+        if report.hints > 0 { parts.append(report.hints.counted("hint")) }
+        if report.differing > 0 {
+            parts.append(report.differing.counted("partition differs", "partitions differ"))
+        }
         return parts.isEmpty ? "comparing" : parts.joined(separator: ", ")
     }
 

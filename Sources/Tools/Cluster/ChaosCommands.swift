@@ -89,7 +89,7 @@ enum ChaosFormatter {
         let totals =
             "dropped \(counts.dropped), delayed \(counts.delayed), duplicated"
             + " \(counts.duplicated), overflowed \(counts.overflowed), queued"
-            + " \(counts.heldBytes) bytes\n"
+            + " \(counts.heldBytes.counted("byte"))\n"
         guard !report.rules.isEmpty else { return "no faults\n" + totals }
         let columns = ["peer", "direction", "drop", "duplicate", "delay", "jitter", "remaining"]
         return TextTable.text([columns] + report.rules.map(row), leftAligned: 2) + totals

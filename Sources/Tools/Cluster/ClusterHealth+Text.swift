@@ -23,7 +23,7 @@ extension ClusterHealth {
     private func singleCopyNote(_ layout: TextLayout) -> String {
         guard singleCopies.keys > 0 else { return "" }
         let size = ByteSizeFormat.approximate(singleCopies.bytes)
-        let amount = "one copy: \(size) in \(singleCopies.keys.grouped) values"
+        let amount = "one copy: \(size) in \(singleCopies.keys.counted("value", grouped: true))"
         return "\n" + layout.paragraph(amount + "; a node that fails loses its share")
     }
 

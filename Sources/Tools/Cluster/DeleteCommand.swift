@@ -103,7 +103,8 @@ struct BulkKeyDeleter {
             } catch {
                 guard deleted > 0 || !failures.isEmpty else { throw error }
                 let failure = GrepvineError(callError: error)
-                let cause = "\(deleted) keys were deleted, then listing failed: \(failure.cause)"
+                let keys = deleted.counted("key was", "keys were")
+                let cause = "\(keys) deleted, then listing failed: \(failure.cause)"
                 throw GrepvineError(failure.code, cause: cause, outcome: .partial)
             }
         }
@@ -159,7 +160,7 @@ struct BulkKeyDeleter {
             console.warn("\(key): \(commandError.message)")
         }
         if failures.count > Self.maxListedFailures {
-            console.warn("\(failures.count - Self.maxListedFailures) more keys failed")
+            console.warn("\((failures.count - Self.maxListedFailures).counted("more key")) failed")
         }
         return abortError == nil ? .partial : .unreachable
     }

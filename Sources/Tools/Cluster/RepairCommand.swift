@@ -114,7 +114,8 @@ private struct RepairMonitor {
     private var progress: String {
         nodes.map { member, report in
             "\(member.name): \(report.differing) of \(report.partitions) differ,"
-                + " \(report.running) exchanges, \(report.applied) records repaired"
+                + " \(report.running.counted("exchange")),"
+                + " \(report.applied.counted("record")) repaired"
         }.joined(separator: "; ")
     }
 

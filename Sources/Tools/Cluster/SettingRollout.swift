@@ -45,14 +45,14 @@ package struct SettingRollout: Sendable {
     package func text(value: String) -> String {
         var text =
             "\(name) is \(value) in settings version \(topology.settings.version),"
-            + " applied by \(applied.count) of \(topology.members.count) members\n"
+            + " applied by \(applied.count) of \(topology.members.count.counted("member"))\n"
         for member in names(where: down.contains) {
             text += "  \(member) is down, and applies it when it returns\n"
         }
         for member in pending { text += "  \(member) has not confirmed it\n" }
         guard topology.remainingMoves > 0 else { return text }
-        return text
-            + "\(topology.remainingMoves) moves are left; see grepvine topology --wait\n"
+        return text + topology.remainingMoves.counted("move is", "moves are")
+            + " left; see grepvine topology --wait\n"
     }
 
     package func writeProgress(to json: inout JSONWriter) {

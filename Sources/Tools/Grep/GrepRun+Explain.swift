@@ -27,7 +27,8 @@ extension GrepRun {
             : Self.table(summary.nodeStats)
         console.output.write((plan?.description ?? "") + "\n" + statistics)
         console.output.write(
-            "\(lines) lines in \(documents) documents, \(Self.milliseconds(elapsed)) ms\n")
+            "\(lines.counted("line")) in \(documents.counted("document")),"
+                + " \(Self.milliseconds(elapsed)) ms\n")
         let outcome = GrepOutcome(summary, hasMatches: lines > 0, query: query)
         for message in outcome.messages { console.warn(message) }
         return outcome.code

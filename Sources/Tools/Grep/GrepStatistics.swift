@@ -35,7 +35,7 @@ struct GrepStatistics: Sendable {
 
             """.utf8
         if summary.unreadableValues > 0 {
-            bytes += "\(summary.unreadableValues) unreadable values\n".utf8
+            bytes += "\(summary.unreadableValues.counted("unreadable value"))\n".utf8
         }
     }
 }

@@ -10,16 +10,19 @@ extension Job {
     /// The counts, such as `12 of 40 documents deleted, 3 of 16 parts done`.
     var progress: String {
         if case .compact = specification {
-            let text = "\(doneParts - counts.rejected) of \(parts.count) nodes fully compacted"
+            let nodes = parts.count.counted("node")
+            let text = "\(doneParts - counts.rejected) of \(nodes) fully compacted"
             return isFinished ? text : text + ", \(position / max(1, parts.count)) % done"
         }
-        var (total, verb) = ("", "stored")
+        let counts = counts
+        var (documents, verb) = (counts.applied.counted("document", grouped: true), "stored")
         if case .grep(let work) = specification {
             verb = work.action == .delete ? "deleted" : "set to expire"
-            total = work.expectedCount.map { " of \($0.grouped)" } ?? ""
+            if let total = work.expectedCount?.counted("document", grouped: true) {
+                documents = "\(counts.applied.grouped) of \(total)"
+            }
         }
-        let counts = counts
-        var text = "\(counts.applied.grouped)\(total) documents \(verb)"
+        var text = "\(documents) \(verb)"
         if counts.skipped > 0 {
             text += ", \(counts.skipped.grouped) changed meanwhile"
         }
@@ -29,7 +32,8 @@ extension Job {
         if counts.unreadable > 0 {
             text += ", \(counts.unreadable.grouped) unreadable"
         }
-        return state == .completed ? text : text + ", \(doneParts) of \(parts.count) parts done"
+        guard state != .completed else { return text }
+        return text + ", \(doneParts) of \(parts.count.counted("part")) done"
     }
 
     /// One line for each kind of error that a worker has reported.

@@ -91,10 +91,10 @@ struct JobWatcher {
         invocation.print(report) { $0.summary + "\n" }
         guard let job = report.jobs.first else { return .failure }
         if case .compact = job.specification {
+            let tombstones = job.counts.skipped.counted("tombstone")
             console.printMessage(
-                "what remains: the names of deleted keys in \(job.counts.skipped) tombstones and in"
-                    + " the change feed's history, and bytes in buffers and freed disk blocks"
-            )
+                "what remains: the names of deleted keys in \(tombstones) and in"
+                    + " the change feed's history, and bytes in buffers and freed disk blocks")
         }
         guard job.state == .completed, job.counts.rejected == 0 else {
             for line in job.errorLines { console.warn(line) }
@@ -102,7 +102,7 @@ struct JobWatcher {
         }
         if case .grep = job.specification, job.repeatedParts > 0 {
             console.warn(
-                "\(job.repeatedParts) of \(job.parts.count) parts had to be resumed, so"
+                "\(job.repeatedParts) of \(job.parts.count.counted("part")) had to be resumed, so"
                     + " the counts may be too low")
         }
         guard job.counts.unreadable > 0 else { return .success }

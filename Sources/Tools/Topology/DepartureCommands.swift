@@ -111,11 +111,16 @@ extension Topology {
             }
         }
         var warnings: [String] = []
-        if lost > 0 { warnings.append("\(lost) partitions had no other owner, and are now empty") }
-        if weakened > 0 {
+        if lost > 0 {
+            let verb = lost == 1 ? "is" : "are"
             warnings.append(
-                "\(weakened) partitions lost a majority of their owners, counting those that are"
-                    + " recovering; writes that only the removed members had are lost")
+                "\(lost.counted("partition")) had no other owner, and \(verb) now empty")
+        }
+        if weakened > 0 {
+            let owners = weakened == 1 ? "its owners" : "their owners"
+            warnings.append(
+                "\(weakened.counted("partition")) lost a majority of \(owners), counting those that"
+                    + " are recovering; writes that only the removed members had are lost")
         }
         if targetCopies < replicas {
             warnings.append(

@@ -25,7 +25,7 @@ struct RebalanceProgress {
             let previous = counts.updateValue(state.receivedBytes, forKey: member.id)
             bytes.add(reported: max(0, state.receivedBytes - (previous ?? state.receivedBytes)))
         }
-        var line = "\(max(0, plan.moveCount - remaining)) of \(plan.moveCount) moves done"
+        var line = "\(max(0, plan.moveCount - remaining)) of \(plan.moveCount.counted("move")) done"
         guard report.obstacles.isEmpty else {
             return line + "; held up: " + report.obstacles.joined(separator: "; ")
         }

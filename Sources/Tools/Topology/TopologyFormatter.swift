@@ -9,8 +9,8 @@ extension TopologyFormatter {
         if let plan = topology.plan {
             text += layout.paragraph(
                 "\(plan.isRollback ? "rolling back" : "rebalancing"): \(topology.remainingMoves) of"
-                    + " \(plan.moveCount) moves left, \(topology.rebalance.moves.count) in the"
-                    + " joint phase")
+                    + " \(plan.moveCount.counted("move")) left, \(topology.rebalance.moves.count)"
+                    + " in the joint phase")
         } else {
             text += "nothing is moving\n"
         }
@@ -26,8 +26,9 @@ extension TopologyFormatter {
 
     /// Returns the text for the report of a change that was not made.
     func previewText(_ layout: TextLayout = .standard) -> String {
+        let moves = topology.remainingMoves.counted("move, which copies", "moves, which copy")
         let summary =
-            "the change needs \(topology.remainingMoves) moves, which copy about"
+            "the change needs \(moves) about"
             + " \(ByteSizeFormat.approximate(remainingBytes)); nothing was changed"
         return layout.paragraph(summary) + "\n" + table(layout)
     }

@@ -123,9 +123,10 @@ extension GrepvineClient {
         if isSelected == nil { query.limit = 1 }
         for try await event in grep(query) {
             if case .summary(let summary) = event, !summary.reasons.isSubset(of: [.stale]) {
+                let partitions = summary.missing.count.counted("partition was", "partitions were")
                 throw CommandError(
-                    "cannot tell whether the cluster is empty: \(summary.missing.count) partitions"
-                        + " were not searched; nothing was written; try again, or use --overwrite")
+                    "cannot tell whether the cluster is empty: \(partitions) not searched;"
+                        + " nothing was written; try again, or use --overwrite")
             }
             guard case .hit(let hit) = event, isSelected?(hit.key) ?? true else { continue }
             let key = JSONWriter.quoted(hit.key.description)

@@ -20,7 +20,7 @@ extension Command {
         var reader = try EntryReader(invocation.values, maxBatchSize: 4096)
         let began = SystemClock.now().wall
         var writer = try BackupWriter(directory)
-        var progress = TransferProgress("keys", on: console)
+        var progress = TransferProgress("key", on: console)
         var unreadable: [(key: GrepvineKey, failure: GrepvineError)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
@@ -52,7 +52,7 @@ extension Command {
             console.warn(message)
         }
         console.output.write(
-            "\(manifest.keys.grouped) keys"
+            manifest.keys.counted("key", grouped: true)
                 + " (\(ByteSizeFormat.approximate(manifest.bytes))) in \(directory)\n")
         return missing == 0 ? .success : .partial
     }
@@ -82,12 +82,12 @@ extension Command {
             }
         }
         if let warning = manifest.incompleteWarning { invocation.console.printMessage(warning) }
+        let all = manifest.keys.counted("key is", "keys are", grouped: true)
         guard keys == manifest.keys, reports.allSatisfy(\.corruptRanges.isEmpty) else {
-            let (found, all) = (keys.grouped, manifest.keys.grouped)
-            invocation.console.warn("\(found) of \(all) keys are valid")
+            invocation.console.warn("\(keys.grouped) of \(all) valid")
             return .negative
         }
-        invocation.console.output.write("all \(keys.grouped) keys are valid\n")
+        invocation.console.output.write("\(keys == 1 ? "" : "all ")\(all) valid\n")
         return manifest.missing == 0 ? .success : .partial
     }
 
@@ -105,7 +105,8 @@ extension Command {
         let rows = found.map { path, manifest in
             [
                 path, manifest.began.rfc3339,
-                manifest.missing == 0 ? "complete" : "\(manifest.missing) partitions missing",
+                manifest.missing == 0
+                    ? "complete" : "\(manifest.missing.counted("partition")) missing",
                 manifest.keys.grouped, ByteSizeFormat.approximate(manifest.bytes),
             ]
         }

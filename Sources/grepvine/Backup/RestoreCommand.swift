@@ -64,39 +64,36 @@ private struct RestoreRun {
         level = invocation.values[.consistency]
         cluster = invocation.cluster
         progress = TransferProgress(
-            "keys", total: isWhole ? manifest.keys : nil, totalBytes: isWhole ? manifest.bytes : 0,
+            "key", total: isWhole ? manifest.keys : nil, totalBytes: isWhole ? manifest.bytes : 0,
             on: console)
     }
 
     mutating func run(_ files: [String], _ client: GrepvineClient) async throws -> ExitCode {
+        let allKeys = manifest.keys.counted("key", grouped: true)
         do {
             for path in files { try await restore(path, client) }
         } catch {
             progress.warn(
                 "the restore stopped after \(progress.itemCount.grouped) of"
-                    + " \(manifest.keys.grouped) keys; run it again with --overwrite")
+                    + " \(allKeys); run it again with --overwrite")
             throw error
         }
         progress.clear()
         let missing = manifest.keys - progress.itemCount - expired - unselected
         if failedWrites > 0 {
             console.warn(
-                "failed to write \(failedWrites.grouped) keys; remove the"
+                "failed to write \(failedWrites.counted("key", grouped: true)); remove the"
                     + " cause and run the restore again with --overwrite")
         }
         if missing > failedWrites {
-            let (count, all) = (missing - failedWrites, manifest.keys)
-            console.warn(
-                "\(count.grouped) of \(all.grouped)"
-                    + " keys are corrupt in the backup")
+            let all = manifest.keys.counted("key is", "keys are", grouped: true)
+            console.warn("\((missing - failedWrites).grouped) of \(all) corrupt in the backup")
         }
         if let warning = manifest.incompleteWarning { console.printMessage(warning) }
         let source = manifest.missing == 0 ? "" : ", from an incomplete backup"
         console.output.write(
-            "restored \(progress.itemCount.grouped) keys"
-                + " (\(ByteSizeFormat.approximate(progress.bytes))),"
-                + " \(expired.grouped)"
-                + " expired, \(missing.grouped) missing\(source)\n")
+            "restored \(progress.summary), \(expired.grouped) expired,"
+                + " \(missing.grouped) missing\(source)\n")
         if unselected > 0, unselected == manifest.keys, manifest.missing == 0 {
             console.warn("no key in the backup matches the selection")
             return .negative

@@ -18,8 +18,9 @@ enum GossipKeyLoader {
         guard !more.isEmpty, keys.count <= KeyringMetadata.capacity, Set(keys).count == keys.count
         else {
             throw CommandError(
-                "\(path): found \(more.count) keys; expected 1 to \(KeyringMetadata.capacity)"
-                    + " distinct keys, one per line, including any --gossip-key")
+                "\(path): found \(more.count.counted("key"));"
+                    + " expected 1 to \(KeyringMetadata.capacity) distinct keys, one per line,"
+                    + " including any --gossip-key")
         }
         return keys
     }

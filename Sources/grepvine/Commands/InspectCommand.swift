@@ -70,7 +70,7 @@ enum InspectFormatter {
             let more = report.corruptRanges.count - 1
             return "corrupt at \(first.lowerBound)" + (more > 0 ? " and \(more) more" : "")
         }
-        if report.missingBytes > 0 { return "truncated by \(report.missingBytes) bytes" }
+        if report.missingBytes > 0 { return "truncated by \(report.missingBytes.counted("byte"))" }
         return report.tornBytes > 0 ? "torn tail" : "valid"
     }
 

@@ -144,7 +144,7 @@ enum DevCluster {
         let scheme = directory == nil ? "http" : "https"
         let console = first.httpPort == 0 ? "" : "\nWeb console: \(scheme)://\(site)/ui/\n"
         return """
-            \(servers.count) nodes:
+            \(servers.count.counted("node")):
             \(lines.joined(separator: "\n"))
             \(console)
             Try these in another terminal:

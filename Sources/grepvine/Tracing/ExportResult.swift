@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineHTTP
 import GrepvineJSON
@@ -59,7 +60,8 @@ enum ExportResult: Hashable, Sendable {
         switch self {
         case .accepted(0, let message): message.isEmpty ? nil : "the collector warns: \(message)"
         case .accepted(let rejected, let message):
-            "the collector rejected \(rejected) spans" + (message.isEmpty ? "" : ": \(message)")
+            "the collector rejected \(rejected.counted("span"))"
+                + (message.isEmpty ? "" : ": \(message)")
         case .rejected(let reason), .unavailable(let reason, _): reason
         }
     }

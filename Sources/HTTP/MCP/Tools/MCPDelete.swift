@@ -89,7 +89,8 @@ struct MCPPrefixDelete: MCPToolRun {
             let key = MCPKeyText.excerpt(list.listing.page.keys[index].key)
             throw GrepvineError(
                 failure.code,
-                cause: "\(deleted) keys were deleted, then \(key) failed: \(failure.cause)",
+                cause: "\(deleted.counted("key was", "keys were")) deleted,"
+                    + " then \(key) failed: \(failure.cause)",
                 outcome: deleted == 0 ? failure.outcome : .partial)
         }
         return proceed(at: index + 1, mayContinue: elapsed < Self.maxDuration)

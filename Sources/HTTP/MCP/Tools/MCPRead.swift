@@ -85,7 +85,8 @@ struct MCPRead: MCPToolRun {
         }
         let (total, found) = LineRange(lines).locate(in: entry.value)
         guard var range = found?.offsets ?? (lines.lowerBound == 1 ? 0..<0 : nil) else {
-            throw .badArgument("first_line is \(lines.lowerBound), the document has \(total) lines")
+            throw .badArgument(
+                "first_line is \(lines.lowerBound), the document has \(total.counted("line"))")
         }
         var first = lines.lowerBound
         if let cursor {

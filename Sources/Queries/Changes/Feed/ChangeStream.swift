@@ -303,7 +303,8 @@ extension ChangeStream {
                 guard !isExpected || waited >= context.timeouts.operation else { return false }
                 // The stream would begin with a gap, which another node can probably avoid.
                 guard absent.count * 2 < sources.count else {
-                    let cause = "this node cannot reach any owner of \(uncovered) partitions"
+                    let cause =
+                        "this node cannot reach any owner of \(uncovered.counted("partition"))"
                     failure = GrepvineError.notApplied(.unavailable, cause)
                     return false
                 }

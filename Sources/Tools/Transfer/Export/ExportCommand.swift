@@ -36,7 +36,7 @@ extension Command {
             return .partial
         }
         try file?.commit()
-        if file?.partialPath != nil { console.output.write("exported \(run.summary)\n") }
+        if file?.partialPath != nil { console.output.write("exported \(run.progress.summary)\n") }
         return .success
     }
 }
@@ -50,7 +50,7 @@ private struct ExportRun {
     private let output: BufferedOutput
     private let writesDocuments: Bool
     private var reader: EntryReader
-    private var progress: TransferProgress
+    private(set) var progress: TransferProgress
     private var omitted = 0
 
     init(_ invocation: Invocation, _ reader: EntryReader, to output: BufferedOutput) {
@@ -58,12 +58,7 @@ private struct ExportRun {
         self.output = output
         self.reader = reader
         writesDocuments = invocation.values[.documents]
-        progress = TransferProgress("keys", on: console)
-    }
-
-    var summary: String {
-        "\(progress.itemCount.grouped) keys"
-            + " (\(ByteSizeFormat.approximate(progress.bytes)))"
+        progress = TransferProgress("key", on: console)
     }
 
     mutating func run(_ client: GrepvineClient) async throws {
@@ -82,7 +77,7 @@ private struct ExportRun {
         let outcome = reader.pages.outcome(found: true)
         for message in outcome.messages { console.warn(message) }
         if omitted > 0 {
-            console.warn("\(omitted.grouped) keys were not exported")
+            console.warn("\(omitted.counted("key was", "keys were", grouped: true)) not exported")
         }
         return outcome.code == .success && omitted == 0
     }

@@ -102,7 +102,7 @@ private struct Importer {
             let totals = sender.totals
             let more = ", and up to \(totals.unconfirmed.grouped) more may be stored"
             report.note(
-                "this run stored \(totals.stored.grouped) documents"
+                "this run stored \(totals.stored.counted("document", grouped: true))"
                     + (invocation.arguments.count > 1 ? " of \(input.name)" : "")
                     + (totals.unconfirmed > 0 ? more : ""))
             // The outcome of the last request may be that nothing was written.
@@ -115,7 +115,7 @@ private struct Importer {
 
     private func hash(size: Int) throws(CommandError) -> ImportFile {
         let console = invocation.console
-        var progress = TransferProgress("MiB hashed", totalBytes: size, on: console)
+        var progress = TransferProgress("MiB hashed", "MiB hashed", totalBytes: size, on: console)
         defer { progress.clear() }
         return try ImportFile(input, size: size) { bytes in
             progress.add(bytes: bytes)
@@ -170,11 +170,12 @@ private struct Importer {
             job, file: file, run: run, jobs: jobs, hostName: invocation.console.hostName)
         func noteStop() {
             let job = worker.job
+            let stored = job.counts.applied.counted("document", grouped: true)
             run.report.note(
                 job.isFinished
                     ? "job \(job.id) is \(job.state)"
-                    : "job \(job.id) is unfinished, with \(job.counts.applied.grouped)"
-                        + " documents stored; run the same command again to resume")
+                    : "job \(job.id) is unfinished, with \(stored) stored;"
+                        + " run the same command again to resume")
         }
         do {
             try await worker.work(inOrder: inOrder)

@@ -19,7 +19,7 @@ final class ImportReport {
     /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
     init(name: String, size: Int, _ invocation: Invocation) {
         (self.name, self.invocation) = (name, invocation)
-        progress = TransferProgress("documents", totalBytes: size, on: invocation.console)
+        progress = TransferProgress("document", totalBytes: size, on: invocation.console)
     }
 
     func note(_ message: String) {
@@ -70,8 +70,9 @@ final class ImportReport {
         let isComplete = hasEnded && loss == nil
         let counts = job?.counts ?? own
         if let job, counts.rejected > own.rejected {
+            let lines = (counts.rejected - own.rejected).counted("line")
             note(
-                "other runs of this import rejected \(counts.rejected - own.rejected) lines;"
+                "other runs of this import rejected \(lines);"
                     + " the latest errors of job \(job.id) are:")
             for error in job.errors { note("\(error.worker): \(error.code): \(error.message)") }
         }
@@ -90,7 +91,7 @@ final class ImportReport {
         let share = counts.applied == own.applied ? "" : " (\(own.applied.grouped) by this run)"
         let text: String =
             (showsName ? "\(name): " : "")
-            + "imported \(counts.applied.grouped) documents\(share),"
+            + "imported \(counts.applied.counted("document", grouped: true))\(share),"
             + " \(counts.rejected.grouped) rejected, in \(seconds) s"
             + "\(isComplete ? "" : "; the import is incomplete")\n"
         invocation.print(text, json: json)

@@ -24,9 +24,9 @@ struct JobCalls: Sendable {
                 report.note("the last import of this file is \(old.state); importing it again")
             case _? where restarts: _ = try await send(.cancel(id))
             case let old?:
-                let count = old.counts.applied.grouped
+                let count = old.counts.applied.counted("document", grouped: true)
                 report.note(
-                    "continuing job \(id), which has stored \(count) documents; --restart starts"
+                    "continuing job \(id), which has stored \(count); --restart starts"
                         + " from the first line")
                 return old
             case nil: break

@@ -58,7 +58,7 @@ struct LoadRun {
         let console = invocation.console
         let evictions = await EvictionCheck(client, console)
         var progress = TransferProgress(
-            "files", total: walk.files.count, totalBytes: walk.totalBytes, on: console)
+            "file", total: walk.files.count, totalBytes: walk.totalBytes, on: console)
         var report = LoadReport(walk)
         var files = walk.files.makeIterator()
         let window = UploadWindow(maxCount: invocation.values[.concurrency])

@@ -60,7 +60,8 @@ struct LoadReport: Sendable {
         if let abortError {
             lines.append(
                 "grepvine: \(abortError.message); \(failures.grouped) of"
-                    + " \(total.grouped) documents were not stored")
+                    + " \(total.counted("document was", "documents were", grouped: true))"
+                    + " not stored")
         }
         return lines
     }
@@ -94,9 +95,9 @@ struct LoadReport: Sendable {
 
     func summary(seconds: Double) -> String {
         let rate = Int(Double(documents) / max(seconds, 1e-3))
-        return "loaded \(documents.grouped) documents"
+        return "loaded \(documents.counted("document", grouped: true))"
             + " (\(ByteSizeFormat.approximate(bytes))) in \((seconds * 100).rounded() / 100) s,"
-            + " \(rate.grouped) documents/s; skipped \(skipped.count), failed"
-            + " \(failures)\n"
+            + " \(rate.counted("document", grouped: true))/s; skipped \(skipped.count),"
+            + " failed \(failures)\n"
     }
 }

@@ -3,8 +3,8 @@ import GrepvineDistCore
 /// Tracks the progress of a transfer of files or keys and formats periodic status lines. Times are
 /// monotonic nanoseconds.
 package struct TransferProgress: Sendable {
-    /// The plural noun for the counted items: "files" or "keys".
-    private let unitName: String
+    /// The noun for the counted items, as `counted` takes it.
+    private let noun: (singular: String, plural: String?)
     /// The total number of items; nil if unknown.
     private let total: Int?
     /// The total size; 0 if unknown. With a total size but no total number, a bar is drawn.
@@ -20,10 +20,10 @@ package struct TransferProgress: Sendable {
     private var lastShown: Int64
 
     package init(
-        _ unitName: String, total: Int? = nil, totalBytes: Int = 0, on console: Console,
-        start: Int64 = CurrentProcess.monotonicNanoseconds
+        _ singular: String, _ plural: String? = nil, total: Int? = nil, totalBytes: Int = 0,
+        on console: Console, start: Int64 = CurrentProcess.monotonicNanoseconds
     ) {
-        self.unitName = unitName
+        noun = (singular, plural)
         self.total = total
         self.totalBytes = totalBytes
         self.console = console
@@ -68,18 +68,21 @@ package struct TransferProgress: Sendable {
         console.warn(message)
     }
 
+    /// The items so far and their size, such as `3 keys (12 B)`.
+    package var summary: String { "\(counted(itemCount)) (\(ByteSizeFormat.approximate(bytes)))" }
+
+    private func counted(_ items: Int) -> String {
+        items.counted(noun.singular, noun.plural, grouped: true)
+    }
+
     private func text(at now: Int64) -> String {
         let seconds = Double(max(1, now - start)) / 1e9
         let (items, size) = (itemCount - (earlier?.items ?? 0), bytes - (earlier?.bytes ?? 0))
         if total == nil, totalBytes > 0 { return bar(bytesPerSecond: Double(size) / seconds) }
-        func part(_ done: String, _ all: String) -> String {
-            total == nil ? done : "\(done) of \(all)"
-        }
-        var text =
-            part(itemCount.grouped, (total ?? 0).grouped) + " \(unitName)"
-        let done = ByteSizeFormat.approximate(bytes)
-        text += ", " + (totalBytes > 0 ? part(done, ByteSizeFormat.approximate(totalBytes)) : done)
-        text += ", \(Int(Double(items) / seconds).grouped) \(unitName)/s"
+        var text = total.map { "\(itemCount.grouped) of \(counted($0))" } ?? counted(itemCount)
+        text += ", \(ByteSizeFormat.approximate(bytes))"
+        if totalBytes > 0 { text += " of \(ByteSizeFormat.approximate(totalBytes))" }
+        text += ", \(counted(Int(Double(items) / seconds)))/s"
         text += ", \(ByteSizeFormat.approximate(Int(Double(size) / seconds)))/s"
         if let total, itemCount > 0, itemCount < total {
             let rest = seconds * (Double(total) / Double(itemCount) - 1)
@@ -99,7 +102,7 @@ package struct TransferProgress: Sendable {
         let rest =
             rate >= 1 ? ", \(Int((Double(totalBytes - done) / rate).rounded(.up))) s left" : ""
         return (isTerminal ? "[\(bar)] " : "") + "\(done * 100 / totalBytes)%,"
-            + " \(itemCount.grouped) \(unitName),"
+            + " \(counted(itemCount)),"
             + " \(ByteSizeFormat.approximate(Int(max(0, rate))))/s\(rest)"
     }
 }

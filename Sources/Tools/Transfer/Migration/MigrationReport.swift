@@ -24,7 +24,7 @@ struct MigrationReport {
     init(_ invocation: Invocation, total: Int?) {
         self.invocation = invocation
         summary = Summary(dryRun: invocation.values[.migrationDryRun])
-        progress = TransferProgress("keys", total: total, on: invocation.console)
+        progress = TransferProgress("key", total: total, on: invocation.console)
     }
 
     mutating func add(problem: String) {
@@ -72,8 +72,9 @@ struct MigrationReport {
         progress.clear()
         summary.seconds = (progress.elapsedSeconds * 10).rounded() / 10
         summary.complete = summary.problems.isEmpty && summary.notCopied == 0
+        let keys = summary.copied.counted("key", grouped: true)
         let text =
-            "\(summary.dryRun ? "would copy" : "copied") \(summary.copied.grouped) keys"
+            "\(summary.dryRun ? "would copy" : "copied") \(keys)"
             + " (\(ByteSizeFormat.approximate(summary.bytes))), \(summary.gone.grouped) expired or"
             + " deleted, \(summary.notCopied.grouped) not copied, in \(summary.seconds) s"
             + "\(summary.complete ? "" : "; the copy is incomplete")\n"
