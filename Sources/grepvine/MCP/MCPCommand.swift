@@ -60,7 +60,7 @@ extension Command {
 extension Setting {
     static let mcp: [Setting] = [
         Setting(
-            key: "mcp.write", .toggle, to: \.node.allowsMCPWrites, .node, for: nodes,
+            key: "mcp.write", .toggle, to: \.node.allowsMCPWrites, .node,
             "Offer the tools write, edit and delete at /mcp on the HTTP port."),
         write,
     ]

@@ -24,8 +24,8 @@ extension Setting {
     /// default is given, the property's initial value is used.
     convenience init<Value: SettingValue>(
         key: String, _ kind: SettingKind, to path: SettingBinding.Path<Value>,
-        default defaultValue: DefaultValue? = nil, _ section: Section, for commands: [String],
-        _ help: String
+        default defaultValue: DefaultValue? = nil, _ section: Section,
+        for commands: [String] = Setting.nodes, _ help: String
     ) {
         let binding = SettingBinding(path, kind)
         let initialValue =

@@ -48,7 +48,7 @@ extension Setting {
         return Setting(
             key: key, kind, to: path,
             default: .byPreset(
-                .gossipPreset, local: text(.local), lan: text(.lan), wan: text(.wan)), .gossip,
-            for: nodes, help)
+                .gossipPreset, local: text(.local), lan: text(.lan), wan: text(.wan)), .gossip, help
+        )
     }
 }

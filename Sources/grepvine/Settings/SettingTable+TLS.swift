@@ -22,7 +22,7 @@ extension Setting {
     ]
 
     static let insecure = Setting(
-        key: "insecure", .toggle, to: \.allowsInsecure, .security, for: nodes,
+        key: "insecure", .toggle, to: \.allowsInsecure, .security,
         "Allow listening beyond loopback without TLS, authentication and encrypted gossip. "
             + "Any client can then read and change all data.")
 }

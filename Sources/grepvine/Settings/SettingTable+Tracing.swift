@@ -7,11 +7,11 @@ extension Setting {
     static let tracing: [Setting] = [
         traceEndpoint,
         Setting(
-            key: "trace.sample", .percentage, to: \.node.tracing.sampleRatio, .tracing, for: nodes,
+            key: "trace.sample", .percentage, to: \.node.tracing.sampleRatio, .tracing,
             "Share of the requests without a trace context that are traced."),
         Setting(
             key: "trace.max_rate", .integer(1...1_000_000), to: \.node.tracing.maxTracesPerSecond,
-            .tracing, for: nodes,
+            .tracing,
             "Maximum number of requests that this node traces per second, separately for those "
                 + "with and without a trace context."),
         traceService, traceAttributes, traceHeaders, traceHeadersFile, traceCA, traceTimeout,

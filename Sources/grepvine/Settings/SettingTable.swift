@@ -26,7 +26,6 @@ extension Setting {
         Setting(
             key: "resp.mode", .choice(of: NodeConfiguration.RESPMode.self), to: \.node.respMode,
             .node,
-            for: nodes,
             "How Redis clients are routed. proxy: any node serves any key. cluster: a"
                 + " node that is not the master of the key replies with MOVED."),
         scripting, cores,
@@ -42,12 +41,11 @@ extension Setting {
         Setting(
             key: "compression", .choice(of: NodeConfiguration.Compression.self),
             to: \.node.compression, .node,
-            for: nodes,
             "Which nodes are sent messages above 1 KB compressed with zlib: none, those in other "
                 + "zones, or all. Costs CPU time and saves bandwidth."
         ),
         Setting(
-            key: "cluster", .name, to: \.node.cluster, .cluster, for: nodes,
+            key: "cluster", .name, to: \.node.cluster, .cluster,
             "Name of the cluster; nodes and data directories of a different cluster are rejected."),
         seeds, expect,
         Setting(
@@ -71,15 +69,11 @@ extension Setting {
         replicas,
         Setting(
             key: "read.consistency", .choice(of: GrepvineConsistency.self),
-            to: \.node.readConsistency,
-            .cluster,
-            for: nodes,
+            to: \.node.readConsistency, .cluster,
             "Default consistency level of reads: how many replicas must reply."),
         Setting(
             key: "write.consistency", .choice(of: GrepvineConsistency.self),
-            to: \.node.writeConsistency,
-            .cluster,
-            for: nodes,
+            to: \.node.writeConsistency, .cluster,
             "Default consistency level of writes: how many replicas must acknowledge."),
         gossipPreset, gossipEncryption, gossipKey, gossipKeyFile, data,
         Setting(
@@ -93,82 +87,76 @@ extension Setting {
                 + "the other replicas before counting towards any quorum."),
         Setting(
             key: "grep.index", .choice(["on", "off"]), to: \.node.indexesForGrep, .storage,
-            for: nodes,
             "Whether to index data that has stopped changing, to speed up grep. Takes memory of "
                 + "about a sixth of the data size; results are the same either way. With"
                 + " off, the coordinator usually searches its own partitions for a literal, which"
                 + " is slower for escaped or encoded values."),
         Setting(
             key: "tracking.memory", .bytes(1...(1 << 40)), to: \.node.limits.maxTrackingMemory,
-            .limits, for: nodes,
+            .limits,
             "Memory limit for each of the two tables of keys that clients cache; a full table "
                 + "invalidates its oldest keys."),
         Setting(
             key: "journal.memory", .bytes(GrepvineServerConfiguration.journalMemoryRange),
-            to: \.node.limits.maxJournalMemory, .limits, for: nodes,
+            to: \.node.limits.maxJournalMemory, .limits,
             "Memory limit for the journal of changed keys, from which the change feed reads; a "
                 + "full journal drops its oldest entries. From 64k to 4g."),
         Setting(
             key: "journal.retention", .duration(GrepvineServerConfiguration.journalRetentionRange),
-            to: \.node.timeouts.journalRetention, .limits, for: nodes,
+            to: \.node.timeouts.journalRetention, .limits,
             "Time for which the journal of changed keys stays active after its last reader, so "
                 + "that the reader can resume from its cursor."),
         Setting(
             key: "script.time_limit", .duration(GrepvineServerConfiguration.scriptTimeRange),
-            to: \.node.timeouts.script, .limits, for: nodes,
+            to: \.node.timeouts.script, .limits,
             "CPU time after which a Lua script or a MULTI block fails with nothing written. Its "
                 + "keys stay locked during that time, and all others are served."),
         Setting(
             key: "grep.max_bytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
-            for: nodes,
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "
                 + "marked incomplete. Default: no limit."),
         Setting(
             key: "grep.max_concurrent", .integer(GrepvineServerConfiguration.grepsRange),
-            to: \.node.limits.maxConcurrentGreps,
-            .limits,
-            for: nodes,
+            to: \.node.limits.maxConcurrentGreps, .limits,
             "Maximum grep queries that this node coordinates at once and, separately, searches of "
                 + "its own data running or queued. Further ones are rejected as overloaded."),
         grepThreads, maxMemory, clientMemory, eviction,
         Setting(
             key: "witnesses", .choice(["on", "off"]), to: \.node.limits.usesWitnesses, .limits,
-            for: nodes,
             "Whether a full cache keeps large values that are rarely read on one replica only, so "
                 + "that it holds more keys. A node that fails loses its share of those values. "
                 + "Applies with --eviction s3fifo and without --data."),
         Setting(
             key: "value_compression", .choice(of: NodeValueCompression.self),
-            to: \.node.limits.valueCompression, .limits, for: nodes,
+            to: \.node.limits.valueCompression, .limits,
             "When this node compresses values in memory and on disk. auto: once half of "
                 + "--max-memory is in use."),
         Setting(
             key: "ingest.max_body", .bytes(1...(1 << 46)), to: \.node.ingest.maxBodySize, .limits,
-            for: nodes, "Maximum size of the body of POST /v1/ingest, after decompression."),
+            "Maximum size of the body of POST /v1/ingest, after decompression."),
         Setting(
             key: "ingest.max_idempotent", .bytes(1...(128 << 20)),
-            to: \.node.ingest.maxIdempotentSize, .limits, for: nodes,
+            to: \.node.ingest.maxIdempotentSize, .limits,
             "Maximum size of an ingest body with an Idempotency-Key, up to 128m."),
         Setting(
             key: "ingest.key_window", .duration(.seconds(1)...(.seconds(30 * 86_400))),
-            to: \.node.ingest.idempotencyWindow, .limits, for: nodes,
+            to: \.node.ingest.idempotencyWindow, .limits,
             "Time for which an Idempotency-Key is remembered."),
         Setting(
             key: "ingest.rate", .integer(0...1_000_000), to: \.node.ingest.rate, .limits,
-            for: nodes, "Maximum ingest requests per second on this node; 0 is no limit."),
+            "Maximum ingest requests per second on this node; 0 is no limit."),
         Setting(
             key: "max.connections", .integer(GrepvineServerConfiguration.connectionsRange),
             to: \.maxConnections, .limits,
-            for: nodes,
             "Maximum number of client connections, over all ports."),
         Setting(
             key: "client.timeout", .duration(GrepvineServerConfiguration.clientTimeoutRange),
-            to: \.clientTimeout, .limits, for: nodes,
+            to: \.clientTimeout, .limits,
             "Time that a client may take to finish sending a request or to read its replies "
                 + "before it is disconnected."),
         logFormat, logLevel,
         Setting(
-            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node, for: nodes,
+            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node,
             "Unstable, for tests: allow `grepvine chaos` to drop, delay and block this node's "
                 + "internode traffic. Anyone who can reach the port can then do so."),
     ]
@@ -179,16 +167,16 @@ extension Setting {
         "Name of this node in logs and command output; must be unique in the cluster. "
             + "Default: host name and port.")
     static let listen = Flag<String>(
-        key: "listen", .host, to: \.listenHost, .node, for: nodes,
+        key: "listen", .host, to: \.listenHost, .node,
         "Address to listen on, for every port.")
     static let port = Setting(
-        key: "port", .port, to: \.port, .node, for: nodes,
+        key: "port", .port, to: \.port, .node,
         "Port for other nodes, the command line and Swift clients: RPC on TCP, gossip on UDP.")
     static let respPort = Setting(
-        key: "resp.port", .optionalPort, to: \.respPort, .node, for: nodes,
+        key: "resp.port", .optionalPort, to: \.respPort, .node,
         "Port for Redis clients; 0 disables it.")
     static let httpPort = Setting(
-        key: "http.port", .optionalPort, to: \.httpPort, .node, for: nodes,
+        key: "http.port", .optionalPort, to: \.httpPort, .node,
         "HTTP port for health checks, metrics and the HTTP API; 0 disables it.")
     static let advertise = Setting(
         key: "advertise", .host, to: \.advertisedHost, default: .same(as: .listen), .node,
@@ -212,7 +200,7 @@ extension Setting {
             + "seeds only joins.")
     static let replicas = Setting(
         key: "replicas", .integer(ClusterSetting.replicasRange), to: \.node.replicas, .cluster,
-        for: nodes, "Replication factor: the number of nodes that store each key.")
+        "Replication factor: the number of nodes that store each key.")
     static let gossipPreset = Flag<GossipPreset>(
         key: "gossip.preset", .choice(of: GossipPreset.self), default: .text("lan"), .cluster,
         for: nodes,
@@ -240,27 +228,24 @@ extension Setting {
             + "data is kept in memory only.")
     static let grepThreads = Setting(
         key: "grep.threads", .integer(GrepvineServerConfiguration.grepThreadsRange),
-        to: \.grepThreads,
-        .limits, for: nodes,
+        to: \.grepThreads, .limits,
         "Threads that one grep query may use on each node. Default: the node's share of the "
             + "CPUs, or one less than its share of a container's CPU limit, but at most 8."
             + " Limits are read at startup.")
     static let maxMemory = Setting(
         key: "max.memory", .bytes(GrepvineServerConfiguration.memoryRange),
-        to: \.node.limits.maxMemory,
-        .limits, for: nodes,
+        to: \.node.limits.maxMemory, .limits,
         "Memory limit for data and indexes, at least 16m; see --eviction. "
             + "In a container with a memory limit, the default is three quarters of that limit,"
             + " and less below 1g.")
     static let clientMemory = Setting(
         key: "client.memory", .bytes(GrepvineServerConfiguration.clientMemoryRange),
-        to: \.node.limits.maxClientMemory, .limits, for: nodes,
+        to: \.node.limits.maxClientMemory, .limits,
         "Memory budget for the requests, replies and streams of all clients, in addition to "
             + "--max-memory. Default: a quarter of --max-memory, and at least 64m; in a"
             + " container, at most a quarter of the memory that is left. The minimum is 32m.")
     static let eviction = Setting(
         key: "eviction", .choice(of: NodeEviction.self), to: \.node.limits.eviction, .limits,
-        for: nodes,
         "Eviction policy at --max-memory, for the whole cluster. noeviction: with --data, "
             + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "
             + "that have expired or were not read recently are evicted, oldest first. "
