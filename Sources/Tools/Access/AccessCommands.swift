@@ -9,8 +9,7 @@ extension Command {
         + " named on standard error have not confirmed it; they apply it when they reconnect."
 
     package static let userAdd = Command(
-        "user add", arguments: "NAME", arity: 1...1,
-        summary: "Create a user for the whole cluster.",
+        "user add", arguments: "NAME", summary: "Create a user for the whole cluster.",
         details: [
             "Give the user a --role, --rules, or both. The password comes from --password-file, the"
                 + " terminal or standard input. To run this command as a user yourself, set"
@@ -45,8 +44,7 @@ extension Command {
     }
 
     package static let userRemove = Command(
-        "user remove", arguments: "NAME", arity: 1...1,
-        summary: "Remove a user and close its connections.",
+        "user remove", arguments: "NAME", summary: "Remove a user and close its connections.",
         details: ["Exit code 1 means that there is no such user.", confirmationHelp]
     ) { invocation in
         let name = "\(invocation.arguments[0])"
@@ -95,8 +93,7 @@ extension Command {
     }
 
     package static let tokenRevoke = Command(
-        "token revoke", arguments: "ID", arity: 1...1,
-        summary: "Revoke a token and close its connections.",
+        "token revoke", arguments: "ID", summary: "Revoke a token and close its connections.",
         details: ["The token itself is accepted in place of its ID.", confirmationHelp]
     ) { invocation in
         let argument = invocation.arguments[0]

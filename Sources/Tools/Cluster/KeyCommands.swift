@@ -9,7 +9,7 @@ import GrepvineTransport
 /// The commands that read or write a single key.
 extension Command {
     package static let get = Command(
-        "get", arguments: "KEY", arity: 1...1, summary: "Print the value of a key.",
+        "get", arguments: "KEY", summary: "Print the value of a key.",
         details: [
             "Prints the exact bytes of the value. On a terminal, a newline is added if"
                 + " the value does not end with one. Exit code 1 means that the key does not"
@@ -39,7 +39,7 @@ extension Command {
     }
 
     package static let set = Command(
-        "set", arguments: "KEY VALUE|@FILE|-", arity: 2...2, summary: "Set the value of a key.",
+        "set", arguments: "KEY VALUE|@FILE|-", summary: "Set the value of a key.",
         details: [
             "The value is the argument itself, the contents of FILE for @FILE, or"
                 + " standard input for -. Write @@ for a value that begins with a literal @."
@@ -72,8 +72,7 @@ extension Command {
     }
 
     package static let ttl = Command(
-        "ttl", arguments: "KEY", arity: 1...1,
-        summary: "Print the time to live of a key in seconds, or `never`."
+        "ttl", arguments: "KEY", summary: "Print the time to live of a key in seconds, or `never`."
     ) { invocation in
         let level = invocation.values[.consistency]
         let found = try await invocation.cluster.use {
@@ -86,8 +85,7 @@ extension Command {
     }
 
     package static let expire = Command(
-        "expire", arguments: "KEY DURATION|never", arity: 2...2,
-        summary: "Set or remove the expiry of a key."
+        "expire", arguments: "KEY DURATION|never", summary: "Set or remove the expiry of a key."
     ) { invocation in
         let level = invocation.values[.consistency]
         let argument = invocation.arguments[1]

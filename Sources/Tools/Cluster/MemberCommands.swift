@@ -23,7 +23,7 @@ extension Command {
     }
 
     package static let explain = Command(
-        "explain", arguments: "KEY", arity: 1...1,
+        "explain", arguments: "KEY",
         summary: "Show the slot, partition, owners and routing of a key."
     ) { invocation in
         let placement = try await invocation.cluster.use {

@@ -10,7 +10,7 @@ extension Command {
         + " confirmed it within --timeout; the change stays in effect."
 
     package static let ruleSet = Command(
-        "rule set", arguments: "PREFIX", arity: 1...1,
+        "rule set", arguments: "PREFIX",
         summary: "Set the lifetime and the schema of documents under a key prefix.",
         details: [
             "Replaces the rule for PREFIX. Rules apply to HTTP writes and to `import`, but not to"
@@ -34,8 +34,7 @@ extension Command {
     }
 
     package static let ruleDelete = Command(
-        "rule delete", arguments: "PREFIX", arity: 1...1,
-        summary: "Delete the rule for a key prefix.",
+        "rule delete", arguments: "PREFIX", summary: "Delete the rule for a key prefix.",
         details: ["Exit code 1 means that there is no such rule.", rolloutHelp]
     ) { invocation in
         let prefix = invocation.arguments[0].bytes
@@ -59,7 +58,7 @@ extension Command {
     }
 
     package static let ruleShow = Command(
-        "rule show", arguments: "KEY", arity: 1...1,
+        "rule show", arguments: "KEY",
         summary: "Show the lifetime and the schema that apply to a key or a prefix.",
         details: ["Exit code 1 means that no rule applies."]
     ) { invocation in

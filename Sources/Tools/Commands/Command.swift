@@ -4,6 +4,7 @@ package struct Command: Sendable {
     package let name: String
     /// The positional arguments as shown in help, such as `KEY VALUE`.
     package let arguments: String
+    /// The number of positional arguments; by default, one for each word of `arguments`.
     package let arity: ClosedRange<Int>
     /// One line for the list of commands.
     package let summary: String
@@ -14,13 +15,14 @@ package struct Command: Sendable {
     package let run: @Sendable (Invocation) async throws -> ExitCode
 
     package init(
-        _ name: String, arguments: String = "", arity: ClosedRange<Int> = 0...0,
+        _ name: String, arguments: String = "", arity: ClosedRange<Int>? = nil,
         summary: String, details: [String] = [], unsupportedFlags: [String: String] = [:],
         run: @escaping @Sendable (Invocation) async throws -> ExitCode
     ) {
         self.name = name
         self.arguments = arguments
-        self.arity = arity
+        let words = arguments.split(separator: " ").count
+        self.arity = arity ?? words...words
         self.summary = summary
         self.details = details
         self.unsupportedFlags = unsupportedFlags

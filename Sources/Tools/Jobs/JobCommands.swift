@@ -29,8 +29,7 @@ extension Command {
         "jobs list", summary: "List jobs, like `grepvine jobs`.", run: listJobs)
 
     package static let jobsShow = Command(
-        "jobs show", arguments: "ID", arity: 1...1,
-        summary: "Show a job's progress and errors on each node."
+        "jobs show", arguments: "ID", summary: "Show a job's progress and errors on each node."
     ) { invocation in
         let report = try await invocation.cluster.use { try await $0.jobs(.show(invocation.jobID)) }
         invocation.print(report) { $0.details(at: report.time) }
@@ -38,7 +37,7 @@ extension Command {
     }
 
     package static let jobsCancel = Command(
-        "jobs cancel", arguments: "ID", arity: 1...1, summary: "Stop a job.",
+        "jobs cancel", arguments: "ID", summary: "Stop a job.",
         details: [
             "Changes that the job has made remain. The nodes stop within about a second. Exit code"
                 + " 1 means that the job had already completed or failed."
@@ -52,8 +51,7 @@ extension Command {
     }
 
     package static let jobsWait = Command(
-        "jobs wait", arguments: "ID", arity: 1...1,
-        summary: "Show a job's progress until it has finished.",
+        "jobs wait", arguments: "ID", summary: "Show a job's progress until it has finished.",
         details: [
             "Exit code 1 means that --timeout expired, 3 that the job was cancelled, has failed or"
                 + " has rejected or unreadable documents. Interrupting the command does not stop"

@@ -6,7 +6,7 @@ import GrepvineTransport
 
 extension Command {
     static let backupCreate = Command(
-        "backup create", arguments: "DIRECTORY", arity: 1...1,
+        "backup create", arguments: "DIRECTORY",
         summary: "Back up all keys of a running cluster to a new directory.",
         details: [
             "Each key is read at QUORUM, whatever the default level is, and saved with its"
@@ -58,8 +58,7 @@ extension Command {
     }
 
     static let backupVerify = Command(
-        "backup verify", arguments: "DIRECTORY", arity: 1...1,
-        summary: "Verify every checksum of a backup.",
+        "backup verify", arguments: "DIRECTORY", summary: "Verify every checksum of a backup.",
         details: [
             "Exit code 1 means that data is corrupt or missing. Exit code 3 means that the data"
                 + " is valid, but that `backup create` marked the backup incomplete."
@@ -92,7 +91,7 @@ extension Command {
     }
 
     static let backupList = Command(
-        "backup list", arguments: "DIRECTORY", arity: 1...1,
+        "backup list", arguments: "DIRECTORY",
         summary: "List the backups in a directory, oldest first."
     ) { invocation in
         let path = invocation.path

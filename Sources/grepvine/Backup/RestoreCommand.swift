@@ -9,8 +9,7 @@ import GrepvineTransport
 
 extension Command {
     static let restore = Command(
-        "restore", arguments: "DIRECTORY", arity: 1...1,
-        summary: "Restore a backup into a running cluster.",
+        "restore", arguments: "DIRECTORY", summary: "Restore a backup into a running cluster.",
         details: [
             "The cluster must be empty unless --overwrite is given. Keys that have"
                 + " expired since the backup are skipped. Exit code 3 means that the backup is"

@@ -4,7 +4,7 @@ import GrepvineTools
 /// The commands that issue TLS certificates. They work on files and contact no node.
 extension Command {
     static let certsCreate = Command(
-        "certs create", arguments: "DIR", arity: 1...1,
+        "certs create", arguments: "DIR",
         summary: "Create the certificates and keys of a secure cluster.",
         details: [
             "Writes a certificate authority (ca.pem), a node certificate for all hosts (node.pem)"
@@ -20,7 +20,7 @@ extension Command {
     }
 
     static let certsClient = Command(
-        "certs client", arguments: "DIR NAME", arity: 2...2,
+        "certs client", arguments: "DIR NAME",
         summary: "Issue a client certificate that logs in as the user NAME.",
         details: [
             "Writes client-NAME.pem and client-NAME-key.pem, signed by the certificate authority"
@@ -37,7 +37,7 @@ extension Command {
     }
 
     static let certsRenew = Command(
-        "certs renew", arguments: "DIR", arity: 1...1,
+        "certs renew", arguments: "DIR",
         summary: "Issue new node and administrator certificates from the same authority.",
         details: [
             "Replaces each certificate atomically and keeps its key; delete a key file first to"

@@ -16,7 +16,7 @@ extension Command {
     }
 
     static let configSet = Command(
-        "config set", arguments: "NAME VALUE", arity: 2...2,
+        "config set", arguments: "NAME VALUE",
         summary: "Change a setting on all nodes of the cluster.",
         details: [
             "NAME is replicas, weight.NODE, "

@@ -34,7 +34,7 @@ extension Command {
     }
 
     static let keyringAdd = Command(
-        "keyring add", arguments: "KEY|@FILE|-", arity: 1...1,
+        "keyring add", arguments: "KEY|@FILE|-",
         summary: "Install a gossip key on all nodes, for decryption.",
         details: [rotationHelp, authorizationHelp]
     ) { invocation in
@@ -43,7 +43,7 @@ extension Command {
     }
 
     static let keyringUse = Command(
-        "keyring use", arguments: "KEY_ID", arity: 1...1,
+        "keyring use", arguments: "KEY_ID",
         summary: "Make an installed gossip key the primary key on all nodes.",
         details: [
             rotationHelp,
@@ -56,7 +56,7 @@ extension Command {
     }
 
     static let keyringRemove = Command(
-        "keyring remove", arguments: "KEY_ID", arity: 1...1,
+        "keyring remove", arguments: "KEY_ID",
         summary: "Remove a gossip key, other than the primary, from all nodes.",
         details: [
             rotationHelp,

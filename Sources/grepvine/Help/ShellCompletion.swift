@@ -179,7 +179,7 @@ extension Command {
     }
 
     static let completion = Command(
-        "completion", arguments: "SHELL", arity: 1...1,
+        "completion", arguments: "SHELL",
         summary: "Print the completion script for bash, zsh or fish.",
         details: [
             "`make install` installs all three scripts in the shells' completion directories."
