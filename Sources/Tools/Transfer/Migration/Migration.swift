@@ -7,7 +7,8 @@ import GrepvineTransport
 struct Migration {
     private let invocation: Invocation
     private let options: MigrationOptions
-    private let interruption = Interruption()
+
+    private var interruption: Interruption { options.interruption }
 
     init(_ invocation: Invocation) throws(CommandError) {
         self.invocation = invocation
@@ -76,10 +77,7 @@ struct Migration {
     }
 
     private func survey() async throws(CommandError) -> SourceSurvey {
-        let (options, isStopped) = (options, interruption.test)
-        let result = await Self.blocking { () throws(SourceError) in
-            try SourceSurvey(options, isStopped: isStopped)
-        }
+        let result = await Self.blocking { () throws(SourceError) in try SourceSurvey(options) }
         switch result {
         case .success(let survey): return survey
         case .failure(let error):
@@ -100,10 +98,8 @@ struct Migration {
             invocation, total: options.pattern == nil ? survey.keyCount : nil)
         report.add(survey)
         for (address, state) in survey.servers {
-            let scanner = SourceScanner(address, state, options, isStopped: interruption.test)
-            guard await copy(scanner, at: address, with: writer, &report) else {
-                return report
-            }
+            let scanner = SourceScanner(address, state, options)
+            guard await copy(scanner, at: address, with: writer, &report) else { return report }
         }
         switch await Self.blocking({ survey.changes() }) {
         case .success(let changes): for change in changes { report.add(problem: change) }

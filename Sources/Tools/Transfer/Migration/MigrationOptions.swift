@@ -22,6 +22,8 @@ struct MigrationOptions: Sendable {
     let rate: Int?
     /// The maximum size in bytes of a key's payload, and of its decoded value.
     let maxKeySize: Int
+    /// Set by a signal, which ends every wait for the source.
+    let interruption = Interruption()
 
     /// Returns whether the source is a server rather than a file. Throws if the flags mix the two.
     static func isRequested(by invocation: Invocation) throws(CommandError) -> Bool {

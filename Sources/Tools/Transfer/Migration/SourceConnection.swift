@@ -41,14 +41,13 @@ final class SourceConnection {
     private let isStopped: @Sendable () -> Bool
 
     /// Connects to the first of the host's addresses that answers, and logs in.
-    static func open(
-        _ address: GrepvineAddress, _ options: MigrationOptions,
-        isStopped: @escaping @Sendable () -> Bool
-    ) throws(SourceError) -> SourceConnection {
+    static func open(_ address: GrepvineAddress, _ options: MigrationOptions) throws(SourceError)
+        -> SourceConnection
+    {
         var failure = SourceError(.unreachable, "the host has no address")
         for peer in try reaching({ try Resolver.resolve(address) }) {
             do throws(SourceError) {
-                let source = try SourceConnection(peer, options, isStopped)
+                let source = try SourceConnection(peer, options)
                 if let tls = options.tls { source.connection.startTLS(tls, host: address.host) }
                 try source.logIn(options.login)
                 return source
@@ -60,13 +59,10 @@ final class SourceConnection {
         throw failure
     }
 
-    private init(
-        _ peer: SocketAddress, _ options: MigrationOptions,
-        _ isStopped: @escaping @Sendable () -> Bool
-    ) throws(SourceError) {
+    private init(_ peer: SocketAddress, _ options: MigrationOptions) throws(SourceError) {
         let limit = max(options.maxKeySize, Self.maxReplySize) + (1 << 20)
         connection = try Self.reaching { try Connection(to: peer, inputLimit: limit) }
-        (timeout, self.isStopped) = (options.timeout, isStopped)
+        (timeout, isStopped) = (options.timeout, options.interruption.test)
         guard connection.isConnecting else { return }
         try wait(for: POLLOUT)
         try Self.reaching { try connection.finishConnecting() }

@@ -42,7 +42,6 @@ final class SourceScanner: @unchecked Sendable {
     private let address: GrepvineAddress
     private let initial: SourceState
     private let options: MigrationOptions
-    private let isStopped: @Sendable () -> Bool
     private var connection: SourceConnection?
     /// The databases whose scan is unfinished. The first is the current one.
     private var databases: ArraySlice<Int>
@@ -52,12 +51,8 @@ final class SourceScanner: @unchecked Sendable {
     private var found: ArraySlice<SourceKey> = []
     private var requested = 0
 
-    init(
-        _ address: GrepvineAddress, _ state: SourceState, _ options: MigrationOptions,
-        isStopped: @escaping @Sendable () -> Bool
-    ) {
+    init(_ address: GrepvineAddress, _ state: SourceState, _ options: MigrationOptions) {
         (self.address, initial, self.options) = (address, state, options)
-        self.isStopped = isStopped
         databases = options.databases(of: state)[...]
     }
 
@@ -102,7 +97,7 @@ final class SourceScanner: @unchecked Sendable {
         if let connection {
             source = connection
         } else {
-            source = try SourceConnection.open(address, options, isStopped: isStopped)
+            source = try SourceConnection.open(address, options)
             guard try SourceState(of: source).runID == initial.runID else {
                 throw SourceError(.refused, "it was restarted or replaced during the copy")
             }

@@ -14,13 +14,11 @@ struct SourceSurvey: Sendable {
     /// Whether a server refused to list its libraries.
     private(set) var hasUnknownLibraries = false
     private let options: MigrationOptions
-    private let isStopped: @Sendable () -> Bool
 
     /// Throws if the server in the URL cannot be read. Other failures become `problems`.
-    init(_ options: MigrationOptions, isStopped: @escaping @Sendable () -> Bool) throws(SourceError)
-    {
-        (self.options, self.isStopped) = (options, isStopped)
-        let seed = try SourceConnection.open(options.address, options, isStopped: isStopped)
+    init(_ options: MigrationOptions) throws(SourceError) {
+        self.options = options
+        let seed = try SourceConnection.open(options.address, options)
         guard try SourceState(of: seed).isCluster else {
             try add(options.address, seed)
             return
@@ -31,7 +29,7 @@ struct SourceSurvey: Sendable {
         }
         for address in primaries {
             do {
-                try add(address, SourceConnection.open(address, options, isStopped: isStopped))
+                try add(address, SourceConnection.open(address, options))
             } catch {
                 guard error.kind != .interrupted else { throw error }
                 problems.append("\(address): \(error.message)")
@@ -56,7 +54,7 @@ struct SourceSurvey: Sendable {
     func changes() -> [String] {
         servers.compactMap { address, earlier in
             do throws(SourceError) {
-                let connection = try SourceConnection.open(address, options, isStopped: isStopped)
+                let connection = try SourceConnection.open(address, options)
                 let change = try SourceState(of: connection).change(since: earlier)
                 return change.map { "\(address): \($0)" }
             } catch {
