@@ -13,8 +13,7 @@ struct GrepBench {
 
     /// The measurements from all runs of one query.
     private struct QueryMeasurements {
-        var lines = 0
-        var documents = 0
+        var found = GrepStatistics()
         var latency = LatencyHistogram(.fine)
         /// The time that the slowest node spent searching, without coordination and transfer.
         var search = LatencyHistogram(.fine)
@@ -47,8 +46,8 @@ struct GrepBench {
             }
             isComplete = isComplete && all.isComplete && first.isComplete
             rows.append([
-                pattern, all.lines.grouped, all.documents.grouped,
-                Int(clamping: all.summary.bytesSearched).grouped,
+                pattern, all.found.matchingLines.grouped, all.found.documents.grouped,
+                all.summary.bytesSearched.grouped,
                 Self.micros(all.latency.quantile(0.5)), Self.micros(all.latency.quantile(0.99)),
                 Self.micros(all.search.quantile(0.5)),
                 Self.micros(first.latency.quantile(0.5)),
@@ -66,16 +65,8 @@ struct GrepBench {
         var result = QueryMeasurements()
         let end = SystemClock.instant() + .seconds(invocation.values[.seconds])
         for run in 0..<Self.maxRuns where run < Self.minRuns || SystemClock.instant() < end {
-            (result.lines, result.documents) = (0, 0)
             let start = CurrentProcess.monotonicNanoseconds
-            for try await event in client.grep(query) {
-                switch event {
-                case .hit(let hit):
-                    result.documents += 1
-                    result.lines.add(reported: hit.matchingLines)
-                case .summary(let summary): result.summary = summary
-                }
-            }
+            (result.found, result.summary) = try await client.grep(query).totals()
             result.latency.record(CurrentProcess.monotonicNanoseconds - start)
             result.search.record(
                 Int64(clamping: result.summary.nodeStats.map(\.stats.nanoseconds).max() ?? 0))
@@ -84,7 +75,5 @@ struct GrepBench {
         return result
     }
 
-    private static func micros(_ nanoseconds: Int64) -> String {
-        Int(nanoseconds / 1000).grouped
-    }
+    private static func micros(_ nanoseconds: Int64) -> String { (nanoseconds / 1000).grouped }
 }

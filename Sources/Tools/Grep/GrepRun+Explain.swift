@@ -10,16 +10,7 @@ extension GrepRun {
         let usesIndex = query.target == .values || query.target == .rawValues
         let plan = usesIndex ? (try? TrigramPlan(query)) : nil
         let start = CurrentProcess.monotonicNanoseconds
-        var (documents, lines) = (0, 0)
-        var summary = GrepSummary()
-        for try await event in client.grep(query, timeout: request.timeout) {
-            switch event {
-            case .hit(let hit):
-                documents += 1
-                lines.add(reported: hit.matchingLines)
-            case .summary(let last): summary = last
-            }
-        }
+        let (found, summary) = try await client.grep(query, timeout: request.timeout).totals()
         let elapsed = CurrentProcess.monotonicNanoseconds - start
         let statistics =
             summary.nodeStats.isEmpty && summary.coversAllPartitions
@@ -27,9 +18,9 @@ extension GrepRun {
             : Self.table(summary.nodeStats)
         console.output.write((plan?.description ?? "") + "\n" + statistics)
         console.output.write(
-            "\(lines.counted("line")) in \(documents.counted("document")),"
+            "\(found.matchingLines.counted("line")) in \(found.documents.counted("document")),"
                 + " \(Self.milliseconds(elapsed)) ms\n")
-        let outcome = GrepOutcome(summary, hasMatches: lines > 0, query: query)
+        let outcome = GrepOutcome(summary, hasMatches: found.matchingLines > 0, query: query)
         for message in outcome.messages { console.warn(message) }
         return outcome.code
     }

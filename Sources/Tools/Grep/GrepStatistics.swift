@@ -1,3 +1,4 @@
+import Grepvine
 import GrepvineDistCore
 
 /// Totals of matches and printed bytes, for `--stats` and the JSON summary.
@@ -37,5 +38,19 @@ struct GrepStatistics: Sendable {
         if summary.unreadableValues > 0 {
             bytes += "\(summary.unreadableValues.counted("unreadable value"))\n".utf8
         }
+    }
+}
+
+extension GrepStream {
+    /// Reads the stream to its end, and keeps only the totals of its hits.
+    func totals() async throws -> (found: GrepStatistics, summary: GrepSummary) {
+        var (found, summary) = (GrepStatistics(), GrepSummary())
+        for try await event in self {
+            switch event {
+            case .hit(let hit): found.add(hit, printed: 0)
+            case .summary(let last): summary = last
+            }
+        }
+        return (found, summary)
     }
 }
