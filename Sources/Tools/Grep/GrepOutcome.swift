@@ -64,11 +64,7 @@ package struct GrepOutcome: Hashable {
             )
         }
         self.messages = messages
-        if !summary.isComplete {
-            code = .partial
-        } else {
-            code = hasMatches ? .success : .negative
-        }
+        code = summary.isComplete ? (hasMatches ? .success : .negative) : .partial
     }
 
     /// Returns the message about a number of unrecognized values; nil if there are none.

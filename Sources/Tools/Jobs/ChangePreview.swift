@@ -7,9 +7,7 @@ struct ChangePreview {
     private struct Matches {
         var count = 0
         var keys: [GrepvineKey] = []
-        var unreadableValues = 0
-        var untestedValues = 0
-        var unrecognizedValues = 0
+        var summary = GrepSummary()
     }
 
     private static let maxKeys = 5
@@ -29,7 +27,7 @@ struct ChangePreview {
             collections = try await Self.search(narrowed, client, timeout)
         }
         (self.all, self.collections) = (all, collections)
-        guard all.unreadableValues > 0 else { return }
+        guard all.summary.unreadableValues > 0 else { return }
         var listing = work
         listing.query.target = .unreadableValues
         listing.query.output = .keys
@@ -69,7 +67,7 @@ struct ChangePreview {
 
     /// A warning that names the values that could not be searched in full; nil if there are none.
     var warning: String? {
-        let count = all.unreadableValues
+        let count = all.summary.unreadableValues
         guard count > 0 else { return nil }
         let values = count.counted("value is", "values are", grouped: true)
         let keys = Self.lines(unreadableKeys.map { "\($0)" }, of: count).dropLast()
@@ -78,21 +76,23 @@ struct ChangePreview {
 
     /// A note on the keys for which the conditions give no single answer; nil if there are none.
     var untestedNote: String? {
-        let count = all.untestedValues
+        let count = all.summary.untestedValues
         guard count > 0 else { return nil }
         return "left alone: \(count.counted("key", grouped: true)) that the"
             + " conditions could not test, or in which they select only some elements"
     }
 
-    var unrecognizedNote: String? { GrepOutcome.note(onUnrecognized: all.unrecognizedValues) }
+    var unrecognizedNote: String? {
+        GrepOutcome.note(onUnrecognized: all.summary.unrecognizedValues)
+    }
 
     var json: String {
         JSONWriter.line { json in
             json.member("matched", count)
             json.member("collections", collections.count)
-            json.member("unreadable_values", all.unreadableValues)
-            json.member("untested_values", all.untestedValues)
-            json.member("unrecognized_values", all.unrecognizedValues)
+            json.member("unreadable_values", all.summary.unreadableValues)
+            json.member("untested_values", all.summary.untestedValues)
+            json.member("unrecognized_values", all.summary.unrecognizedValues)
         }
     }
 
@@ -132,9 +132,7 @@ struct ChangePreview {
                 matches.count += 1
                 if matches.count <= limit { matches.keys.append(hit.key) }
             case .summary(var summary):
-                matches.unreadableValues = summary.unreadableValues
-                matches.untestedValues = summary.untestedValues
-                matches.unrecognizedValues = summary.unrecognizedValues
+                matches.summary = summary
                 guard !summary.coversAllPartitions else { break }
                 summary.cursor = nil
                 let outcome = GrepOutcome(summary, hasMatches: true, query: nil)
