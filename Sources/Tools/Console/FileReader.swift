@@ -8,20 +8,15 @@ enum FileReader {
 
     static func read(_ path: RawArgument) throws(CommandError) -> [UInt8] {
         do { return try read(path.bytes, limit: maxFileSize) } catch {
-            throw CommandError("\(path): \(error.reason)")
+            throw CommandError("\(path): \(error.message)")
         }
     }
 
-    /// The reason why a file could not be read.
-    struct ReadError: Error, Hashable {
-        let reason: String
-    }
-
     /// Reads until end of file rather than trusting the reported size, because the file may be
-    /// growing.
-    static func read(_ path: [UInt8], limit: Int) throws(ReadError) -> [UInt8] {
+    /// growing. The errors of this function and of `names` do not name the path.
+    static func read(_ path: [UInt8], limit: Int) throws(CommandError) -> [UInt8] {
         let file = path.withPath { open($0, O_RDONLY | O_CLOEXEC) }
-        guard file >= 0 else { throw ReadError(reason: systemError) }
+        guard file >= 0 else { throw CommandError(systemError) }
         defer { close(file) }
         var fileInfo = stat()
         fstat(file, &fileInfo)
@@ -31,20 +26,19 @@ enum FileReader {
         while true {
             let count = Glibc.read(file, &chunk, chunk.count)
             if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw ReadError(reason: systemError) }
+            guard count >= 0 else { throw CommandError(systemError) }
             if count == 0 { return bytes }
             bytes += chunk[..<count]
             guard bytes.count <= limit else {
-                throw ReadError(
-                    reason: "file size exceeds the limit of \(ByteSizeFormat.text(limit))")
+                throw CommandError("file size exceeds the limit of \(ByteSizeFormat.text(limit))")
             }
         }
     }
 
     /// Returns the names in a directory in bytewise order, without `.` and `..`.
-    static func names(in path: [UInt8]) throws(ReadError) -> [[UInt8]] {
+    static func names(in path: [UInt8]) throws(CommandError) -> [[UInt8]] {
         guard let directory = path.withPath({ opendir($0) }) else {
-            throw ReadError(reason: systemError)
+            throw CommandError(systemError)
         }
         defer { closedir(directory) }
         var names: [[UInt8]] = []
@@ -55,10 +49,9 @@ enum FileReader {
             if name != [46], name != [46, 46] { names.append(name) }
             errno = 0
         }
-        guard errno == 0 else { throw ReadError(reason: systemError) }
+        guard errno == 0 else { throw CommandError(systemError) }
         return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
-
 }
 
 extension [UInt8] {

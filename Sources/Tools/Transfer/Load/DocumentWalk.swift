@@ -53,7 +53,7 @@ struct DocumentWalk: Sendable {
                     visit(Self.join(path, name), isExplicit: false)
                 }
             } catch {
-                failed.append(rejection(error.reason))
+                failed.append(rejection(error.message))
             }
         case S_IFREG where size > maxFileSize:
             let limit = ByteSizeFormat.text(maxFileSize)

@@ -13,15 +13,7 @@ extension Command {
                 + " read or stored; they are listed on standard error. Loading stops early if"
                 + " the cluster is full. The exit code is also 3 if the cluster evicts keys.",
         ]
-    ) { invocation in
-        let values = invocation.values
-        let walk = DocumentWalk(
-            invocation.arguments.map(\.bytes), maxFileSize: values[.maxValueSize])
-        return try await invocation.cluster.allowingValueSize(values[.maxValueSize])
-            .use {
-                await LoadRun(invocation, walk).run($0)
-            }
-    }
+    ) { try await LoadRun($0).run() }
 }
 
 /// One run of `load`: stores files concurrently, shows progress and prints a summary.
@@ -43,18 +35,19 @@ struct LoadRun {
     private let maxValueSize: Int
     private let cluster: ClientFactory
 
-    init(_ invocation: Invocation, _ walk: DocumentWalk) {
+    init(_ invocation: Invocation) {
         let values = invocation.values
-        self.walk = walk
         self.invocation = invocation
-        naming = PathToKeyMapping(
-            prefix: values[.addedPrefix], strip: values[.strip])
+        naming = PathToKeyMapping(prefix: values[.addedPrefix], strip: values[.strip])
         level = values[.consistency]
         maxValueSize = values[.maxValueSize]
-        cluster = invocation.cluster
+        walk = DocumentWalk(invocation.arguments.map(\.bytes), maxFileSize: maxValueSize)
+        cluster = invocation.cluster.allowingValueSize(maxValueSize)
     }
 
-    func run(_ client: GrepvineClient) async -> ExitCode {
+    func run() async throws -> ExitCode { try await cluster.use { await run($0) } }
+
+    private func run(_ client: GrepvineClient) async -> ExitCode {
         let console = invocation.console
         let evictions = await EvictionCheck(client, console)
         var progress = TransferProgress(
@@ -88,14 +81,12 @@ struct LoadRun {
             RejectedPath(path: file.path, reason: reason)
         }
         guard let key = naming.key(for: file.path) else {
-            return .rejected(
-                rejection(
-                    "key would be empty or longer than the limit of \(GrepvineKey.maxLength) bytes")
-            )
+            let limit = "the limit of \(GrepvineKey.maxLength) bytes"
+            return .rejected(rejection("key would be empty or longer than \(limit)"))
         }
         let bytes: [UInt8]
         do { bytes = try FileReader.read(file.path, limit: maxValueSize) } catch {
-            return .rejected(rejection(error.reason))
+            return .rejected(rejection(error.message))
         }
         var type = GrepvineContentType(path: file.path, content: bytes)
         do throws(SchemaViolation) {
@@ -110,12 +101,9 @@ struct LoadRun {
             return .stored(bytes: bytes.count)
         } catch {
             let commandError = CommandError(error)
-            if commandError.code == .unreachable {
-                return .aborted(cluster.commandError(error))
-            }
-            return error.code == .overloaded
-                ? .overloaded(rejection(commandError.message))
-                : .rejected(rejection(commandError.message))
+            if commandError.code == .unreachable { return .aborted(cluster.commandError(error)) }
+            let path = rejection(commandError.message)
+            return error.code == .overloaded ? .overloaded(path) : .rejected(path)
         }
     }
 }
