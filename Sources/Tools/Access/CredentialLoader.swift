@@ -42,7 +42,7 @@ enum CredentialLoader {
         -> String
     {
         if values.isSet(.newPasswordFile) { return try read(.newPasswordFile, values, console) }
-        guard console.errors.isTerminal, isatty(STDIN_FILENO) == 1 else {
+        guard console.canAsk else {
             return try line(in: console.readFile("/dev/stdin"), from: "standard input")
         }
         let password = try ask("Password: ")

@@ -18,9 +18,7 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        guard !values[.existing] || !values.isGiven(.watchCursor) else {
-            throw CommandError("--existing cannot be used with --cursor")
-        }
+        try values.refuse([.existing], with: .watchCursor)
         var query = ChangeQuery()
         query.start = values[.existing] ? .existing : .now
         query.prefix = try GrepvineKey.checkedPrefix(invocation.arguments.first?.bytes ?? [])
