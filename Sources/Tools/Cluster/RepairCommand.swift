@@ -15,11 +15,8 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        let request = RepairRequest(
-            partition: values[.partition].map {
-                Partition(number: UInt16($0))
-            },
-            startsRepair: true)
+        let partition = values[.partition].map { Partition(number: UInt16($0)) }
+        let request = RepairRequest(partition: partition, startsRepair: true)
         return try await invocation.cluster.use { client in
             var watch = RepairMonitor(client: client, request: request, console: invocation.console)
             let memberList = try await MemberList.fetch(client)

@@ -23,15 +23,12 @@ extension Job {
             }
         }
         var text = "\(documents) \(verb)"
-        if counts.skipped > 0 {
-            text += ", \(counts.skipped.grouped) changed meanwhile"
-        }
-        if counts.rejected > 0 { text += ", \(counts.rejected.grouped) rejected" }
-        if counts.untested > 0 { text += ", \(counts.untested.grouped) left alone" }
-        if counts.unrecognized > 0 { text += ", \(counts.unrecognized.grouped) not recognized" }
-        if counts.unreadable > 0 {
-            text += ", \(counts.unreadable.grouped) unreadable"
-        }
+        let others: KeyValuePairs<String, Int> = [
+            "changed meanwhile": counts.skipped, "rejected": counts.rejected,
+            "left alone": counts.untested, "not recognized": counts.unrecognized,
+            "unreadable": counts.unreadable,
+        ]
+        for (label, count) in others where count > 0 { text += ", \(count.grouped) \(label)" }
         guard state != .completed else { return text }
         return text + ", \(doneParts) of \(parts.count.counted("part")) done"
     }

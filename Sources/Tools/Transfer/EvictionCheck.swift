@@ -58,18 +58,17 @@ package struct EvictionCheck: Sendable {
     }
 
     private static func sample(_ client: GrepvineClient, after earlier: Sample?) async -> Sample {
-        var result = Sample()
         let topology: Topology
         do throws(GrepvineError) {
             topology = try await client.topology()
         } catch {
             guard earlier?.mayEvict != false else { return Sample(mayEvict: false) }
-            result.topologyFailure = error.cause
-            return result
+            return Sample(topologyFailure: error.cause)
         }
         if topology.settings.values["eviction"] == "noeviction", earlier?.counts.isEmpty != false {
             return Sample(mayEvict: false)
         }
+        var result = Sample()
         for member in topology.members {
             // A single node may advertise a loopback address.
             let address: GrepvineAddress? = topology.members.count == 1 ? nil : member.address

@@ -80,13 +80,12 @@ struct ClusterSettingList {
     init(_ topology: Topology) {
         version = topology.settings.version
         // The nodes of one process share their weight.
-        let weights = Dictionary(
-            topology.members.map { ($0.process.isEmpty ? $0.name : $0.process, $0.weight) }
-        ) { first, _ in first }
+        let members = topology.members.map { ($0.weightSetting, $0.weight) }
+        let weights = Dictionary(members) { first, _ in first }
         values =
             [("replicas", "\(topology.replicas)")]
             + topology.settings.values.sorted(by: <).map { ($0.key, $0.value) }
-            + weights.sorted(by: <).map { ("weight.\($0.key)", "\($0.value)") }
+            + weights.sorted(by: <).map { ($0.key, "\($0.value)") }
     }
 
     var text: String {

@@ -28,7 +28,7 @@ enum EvictionForecast {
         let topology = try await client.topology()
         guard topology.settings.values["eviction"] ?? "noeviction" != "noeviction" else { return 0 }
         var weights: [String: Int] = [:]
-        for member in topology.members { weights[weightName(member)] = Int(member.weight) }
+        for member in topology.members { weights[member.weightSetting] = Int(member.weight) }
         let before = shares(of: weights, replicas: Int(topology.replicas))
         if weights[name] != nil { weights[name] = number }
         let after = shares(
@@ -37,7 +37,7 @@ enum EvictionForecast {
         for node in try await ClusterHealth.query(client).nodes {
             guard let health = node.health, let start = health.evictionStart,
                 let member = topology.members.first(where: { $0.id == node.member.id }),
-                let old = before[weightName(member)], let new = after[weightName(member)],
+                let old = before[member.weightSetting], let new = after[member.weightSetting],
                 new > old * 1.001
             else { continue }
             let needed: Double = Double(health.memory) * new / old
@@ -69,8 +69,9 @@ enum EvictionForecast {
         }
         return shares
     }
+}
 
-    private static func weightName(_ member: Member) -> String {
-        "weight." + (member.process.isEmpty ? member.name : member.process)
-    }
+extension Member {
+    /// The name of the member's weight in `config set`.
+    var weightSetting: String { "weight." + (process.isEmpty ? name : process) }
 }

@@ -70,10 +70,7 @@ enum ExportResult: Hashable, Sendable {
 extension JSONValue {
     /// A 64-bit integer, which Protobuf's JSON format writes as a string or a number.
     fileprivate var integer: Int? {
-        if case .number(let number) = self {
-            Int(exactly: number)
-        } else {
-            string.flatMap { Int($0) }
-        }
+        guard case .number(let number) = self else { return string.flatMap { Int($0) } }
+        return Int(exactly: number)
     }
 }
