@@ -2,7 +2,6 @@ import GrepvineDistCore
 
 /// The latencies and error counts measured in one benchmark round.
 struct BenchRoundMeasurements: Sendable {
-    /// The latency of each reply.
     var latencies = LatencyHistogram(.fine)
     /// Nanoseconds from the first command to the last reply.
     var elapsed: Int64 = 0

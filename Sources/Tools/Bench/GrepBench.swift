@@ -7,7 +7,6 @@ import GrepvineTransport
 struct GrepBench {
     let invocation: Invocation
 
-    /// Bounds on the number of runs per query.
     private static let maxRuns = 200
     private static let minRuns = 5
 

@@ -82,7 +82,6 @@ extension Invocation {
     }
 }
 
-/// Formats a node's injected faults as a table or JSON.
 enum ChaosFormatter {
     static func table(_ report: ChaosReport) -> String {
         let counts = report.counts

@@ -36,7 +36,6 @@ extension Command {
     }
 }
 
-/// Formats the member list as a table or JSON.
 enum MemberFormatter {
     private static let columns = [
         "name", "state", "address", "resp", "http", "zone", "id", "partitions", "recovering",
@@ -80,7 +79,6 @@ enum MemberFormatter {
     }
 }
 
-/// Formats the output of `grepvine explain` as text.
 enum KeyPlacementFormatter {
     static func text(_ placement: KeyPlacement, _ layout: TextLayout = .standard) -> String {
         // The key is one word, so that its spaces are kept.

@@ -5,7 +5,6 @@ import GrepvineTransport
 /// Identifies the service at an address where no node responded, to improve the error message. It
 /// sends a Redis `PING`, because users most often give the Redis port by mistake.
 enum PortProbe {
-    /// The kind of service found at an address.
     enum ProbeResult: Hashable, Sendable {
         case unreachable(String)
         case redis

@@ -48,7 +48,6 @@ extension ClusterHealth {
         return ClusterHealth(memberList, nodes)
     }
 
-    /// Queries one member's health.
     private static func query(
         _ member: MemberStatus, at address: GrepvineAddress?, _ client: GrepvineClient
     ) async

@@ -6,7 +6,6 @@ import GrepvineTransport
 ///
 /// `@unchecked Sendable`: the buffer and the flags are only accessed under `lock`.
 package final class BufferedOutput: @unchecked Sendable {
-    /// Whether the stream is connected to a terminal.
     package let isTerminal: Bool
     private let descriptor: Int32?
     private let lock = Lock()

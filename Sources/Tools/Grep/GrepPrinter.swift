@@ -17,7 +17,6 @@ struct GrepPrinter {
         (linePrinter, recordPrinter) = (LinePrinter(style), LinePrinter(style.ofRecord))
     }
 
-    /// Appends the formatted hit to `bytes`.
     mutating func print(_ hit: GrepHit, to bytes: inout [UInt8]) {
         guard !style.omitsHits else { return statistics.add(hit, printed: 0) }
         if style.timestamps {

@@ -8,7 +8,6 @@ struct GrepStatistics: Sendable {
     private(set) var matches = 0
     private(set) var printed = 0
 
-    /// Adds a hit to the totals.
     mutating func add(_ hit: GrepHit, printed bytes: Int) {
         documents += 1
         matchingLines.add(reported: hit.matchingLines)

@@ -25,7 +25,6 @@ package enum SettingOrigin: Hashable, Sendable {
 /// The validated setting values of one command, each with its source. Precedence is flag, then
 /// environment, then configuration file, then default.
 package struct ResolvedSettings: Sendable {
-    /// The value of one setting and its source.
     private struct Value {
         /// The setting's raw values: exactly one, unless the setting is a list.
         var parts: [RawArgument]

@@ -1,7 +1,6 @@
 import GrepvineDistCore
 import GrepvineReports
 
-/// The text forms of a topology report.
 extension TopologyFormatter {
     func text(_ layout: TextLayout = .standard) -> String {
         var text = layout.paragraph(

@@ -25,7 +25,6 @@ extension Command {
     }
 }
 
-/// Formats settings and their sources as a table or JSON.
 enum SettingFormatter {
     static func table(_ settings: [SettingReport]) -> String {
         let name = settings.map(\.name.count).max() ?? 0
