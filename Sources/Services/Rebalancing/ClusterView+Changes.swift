@@ -148,7 +148,8 @@ extension ClusterView {
         guard left >= plan.originCopies else {
             throw Self.refusal(
                 "members were removed since the rebalance began, and after a rollback the cluster"
-                    + " could keep \(left) of the \(plan.originCopies) replicas of each key")
+                    + " could keep \(left) of the \(plan.originCopies.counted("replica"))"
+                    + " of each key")
         }
         if draft.replicas != topology.replicas
             || draft.members.map(\.weight) != topology.members.map(\.weight)
