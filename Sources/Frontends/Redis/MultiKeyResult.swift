@@ -42,7 +42,8 @@ struct MultiKeyResult {
     var error: String? {
         guard let failure else { return nil }
         guard mayHaveWritten else { return ErrorReply.text(for: failure) }
-        let count = "\(failures) of \(isAbandoned ? "the first " : "")\(parts) keys failed"
+        let count =
+            "\(failures) of \(isAbandoned ? "the first " : "")\(parts.counted("key")) failed"
         return ErrorReply.text(
             for: GrepvineError(
                 failure.code, cause: "\(count): \(failure.cause)", outcome: .partial))
