@@ -78,9 +78,10 @@ private func runChildProcess(_ commandLine: [[UInt8]]) async throws -> ExitCode 
     }
     return await withTaskCancellationHandler {
         await withCheckedContinuation { continuation in
-            _ = WorkerThread.detach("child-process") {
+            @Sendable func wait() {
                 continuation.resume(returning: ExitCode(rawValue: grepvine_wait_process(process)))
             }
+            if !WorkerThread.detach("child-process", body: wait) { wait() }
         }
     } onCancel: {
         kill(pid_t(process), SIGTERM)
