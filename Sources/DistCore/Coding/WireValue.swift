@@ -92,6 +92,11 @@ package struct WireLayout<Value>: @unchecked Sendable {
 }
 
 extension ByteWriter {
+    /// Writes values one after another. Like a `WireLayout`, it is too slow for bulk messages.
+    package mutating func write<each Field: WireValue>(fields: repeat each Field) {
+        repeat (each fields).write(to: &self)
+    }
+
     /// Writes a case of an enum: its number in one byte, followed by its associated values.
     package mutating func write<each Field: WireValue>(case tag: UInt8, _ fields: repeat each Field)
     {

@@ -105,12 +105,13 @@ package struct Topology: Hashable, Sendable {
     /// Variable-length fields are length-prefixed, so distinct topologies have distinct encodings.
     func computeDigest() -> UInt64 {
         var writer = ByteWriter(capacity: 256 + members.count * 128 + owners.indexes.count * 2)
-        cluster.write(to: &writer)
-        writer.write(clusterID)
-        writer.write(epoch)
-        writer.write(UInt64(replicas))
-        writer.write(UInt64(members.count))
-        for member in members { writer.write(member) }
+        writer.write(fields: cluster, clusterID, epoch, UInt64(replicas), UInt64(members.count))
+        for member in members {
+            writer.write(
+                fields: member.id, member.name, member.address.host, member.zone, member.host,
+                member.process, member.address.port, member.respPort, member.httpPort,
+                member.bootEpoch, member.weight, member.state.rawValue)
+        }
         owners.write(to: &writer)
         settings.write(to: &writer)
         rebalance.write(to: &writer)
@@ -377,19 +378,4 @@ extension Topology {
 
     /// The number of replicas of each key when the current plan, if any, is complete.
     package var targetCopies: Int { targetOwners(of: Partition(number: 0)).count }
-}
-
-extension ByteWriter {
-    fileprivate mutating func write(_ member: Member) {
-        write(member.id)
-        for text in [member.name, member.address.host, member.zone, member.host, member.process] {
-            text.write(to: &self)
-        }
-        write(member.address.port)
-        write(member.respPort)
-        write(member.httpPort)
-        write(member.bootEpoch)
-        write(member.weight)
-        write(member.state.rawValue)
-    }
 }

@@ -47,16 +47,9 @@ package struct MemberMetadata: Hashable, Sendable {
     package func encode(into writer: inout ByteWriter) {
         precondition(
             extra.count <= Self.maxExtraSize, "extra metadata is too large: \(extra.count) bytes")
-        writer.write(respPort)
-        writer.write(httpPort)
-        writer.write(weight)
-        writer.write(recovering)
-        writer.write(minProtocolVersion)
-        writer.write(maxProtocolVersion)
-        writer.write(topologyEpoch)
-        writer.write(topologyDigest)
-        writer.write(viewDigest)
-        writer.write(clusterID)
+        writer.write(
+            fields: respPort, httpPort, weight, recovering, minProtocolVersion, maxProtocolVersion,
+            topologyEpoch, topologyDigest, viewDigest, clusterID)
         writer.write(UInt8((isDiskless ? 1 : 0) | (evictsAnyKey ? 2 : 0)))
         writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(text: host.truncated(toBytes: GossipLimit.maxLabelLength))

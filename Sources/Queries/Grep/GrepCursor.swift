@@ -16,9 +16,7 @@ package struct GrepCursor: Equatable {
 
     func encoded(for query: GrepQuery, cluster: NodeID) -> String {
         var body = ByteWriter(capacity: position.key.bytes.count + 64)
-        body.write(Self.format)
-        body.write(Self.fingerprint(of: query, cluster))
-        position.write(to: &body)
+        body.write(case: Self.format, Self.fingerprint(of: query, cluster), position)
         // A large age ends before 1970, where no record is, and 0 stands for none.
         for time in [notBefore, before] {
             body.write(UInt64(time.map { max(0, $0.milliseconds) + 1 } ?? 0))

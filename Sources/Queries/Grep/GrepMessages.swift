@@ -78,10 +78,7 @@ extension RecordTime: WireValue {
 
 extension GrepPosition: WireValue {
     package func write(to body: inout ByteWriter) {
-        key.write(to: &body)
-        rank.write(to: &body)
-        line.write(to: &body)
-        matchingLines.write(to: &body)
+        body.write(fields: key, rank, line, matchingLines)
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {

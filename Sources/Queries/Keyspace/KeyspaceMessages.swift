@@ -85,9 +85,7 @@ extension StatisticsQuery: WireValue {
     package var isValid: Bool { prefix.count <= GrepvineKey.maxLength }
 
     package func write(to body: inout ByteWriter) {
-        prefix.write(to: &body)
-        body.write(UInt8(clamping: limit))
-        (restriction?.scope).write(to: &body)
+        body.write(fields: prefix, UInt8(clamping: limit), restriction?.scope)
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {

@@ -91,14 +91,8 @@ final class StateFile: @unchecked Sendable {
     /// the topology in its wire format.
     static func encode(_ state: PersistedNodeState) -> [UInt8] {
         var body = ByteWriter(capacity: 8192)
-        body.write(state.id.high)
-        body.write(state.id.low)
-        body.write(state.bootEpoch)
-        var votes = ByteWriter()
-        state.votes?.write(to: &votes)
-        body.write(UInt8(state.isTopologyVerified ? 1 : 0))
-        body.write(UInt32(votes.bytes.count))
-        body.write(raw: votes.bytes)
+        let votes: [UInt8] = state.votes?.wireBytes ?? []
+        body.write(fields: state.id, state.bootEpoch, state.isTopologyVerified, votes)
         if let topology = state.topology { body.write(raw: Response.topology(topology).encoded()) }
         return magic + SHA256.digest(of: body.bytes) + body.bytes
     }

@@ -22,9 +22,7 @@ extension KeyID: WireStruct {
 
 extension KeyringMetadata: WireValue {
     package func write(to body: inout ByteWriter) {
-        version.number.write(to: &body)
-        keys.write(to: &body)
-        primary.write(to: &body)
+        body.write(fields: version.number, keys, primary)
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {

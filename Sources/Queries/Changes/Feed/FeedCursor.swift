@@ -52,11 +52,10 @@ package struct FeedCursor: Equatable {
         var body = ByteWriter(capacity: 64 + 65 * sources.count)
         body.write(case: Self.format, epoch, readAt, lastFlush, UInt8(clamping: startIntersection))
         for source in sources {
-            body.write(source.node)
-            body.write(source.position.journal, source.position.offset)
-            body.write(source.firstOffset, source.priorClock.rawValue)
-            source.enteredAt.write(to: &body)
-            source.coverageVersion.write(to: &body)
+            body.write(fields: source.node, source.position.journal, source.position.offset)
+            body.write(
+                fields: source.firstOffset, source.priorClock, source.enteredAt,
+                source.coverageVersion)
             let flags = UInt8(source.wasTrimmed ? 1 : 0) | UInt8(source.isFromStart ? 2 : 0)
             body.write(flags | UInt8(source.unproven.isEmpty ? 0 : 4))
             if !source.unproven.isEmpty { source.unproven.write(to: &body) }
