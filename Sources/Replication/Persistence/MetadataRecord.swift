@@ -56,9 +56,7 @@ enum MetadataRecord: Hashable {
             bytes.write(10 as UInt8)
             bytes.write(raw: key.bytes)
         case .progress(let marker, let member): bytes.write(case: 6, member, marker)
-        case .logEnd(let position):
-            bytes.write(7 as UInt8)
-            position.encode(into: &bytes)
+        case .logEnd(let position): bytes.write(case: 7, position)
         case .withheldRoot(let root):
             bytes.write(8 as UInt8)
             bytes.write(raw: root.encoded())
@@ -103,8 +101,8 @@ enum MetadataRecord: Hashable {
             let member = try body.read(NodeID.self)
             return .progress(try body.read(), of: member)
         case 7:
-            var reader = ByteReader(try body.readRest())
-            guard let position = LogPosition(from: &reader) else { throw MalformedMessage() }
+            let position = try body.read(LogPosition.self)
+            _ = try body.readRest()
             return .logEnd(position)
         case 8:
             return try body.read(count: body.byteCount) {

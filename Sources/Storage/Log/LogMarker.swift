@@ -31,13 +31,13 @@ enum LogMarker {
             value.write(UInt64(size))
         case .follows(let extent):
             kind = "f"
-            extent.encode(into: &value)
+            extent.write(to: &value)
         case .includes(let extent):
             kind = "i"
-            extent.encode(into: &value)
+            extent.write(to: &value)
         case .synced(let position):
             kind = "s"
-            position.encode(into: &value)
+            position.write(to: &value)
         case .dictionary(let dictionary):
             kind = "d"
             value.write(raw: dictionary.content.bytes)
@@ -51,16 +51,16 @@ enum LogMarker {
     /// Decodes a marker. Returns nil for any other record.
     init?(_ record: RecordView) {
         guard record.contentType == .metadataRecord, record.clock.rawValue == 0 else { return nil }
-        var value = ByteReader(Array(record.value.prefix(72)))
+        let bytes = record.value
+        var value = bytes.bytes
         let marker: LogMarker? =
             switch record.key.last.map(Unicode.Scalar.init) {
             case "b":
-                value.readUInt64().map {
-                    .batch(size: Int(min($0, UInt64(RecordStore.maxBatchSize))))
-                }
-            case "f": LogPosition.Extent(from: &value).map { .follows($0) }
-            case "i": LogPosition.Extent(from: &value).map { .includes($0) }
-            case "s": LogPosition(from: &value).map { .synced($0) }
+                try? LogMarker.batch(
+                    size: Int(min(value.read(UInt64.self), UInt64(RecordStore.maxBatchSize))))
+            case "f": try? LogMarker.follows(value.read())
+            case "i": try? LogMarker.includes(value.read())
+            case "s": try? LogMarker.synced(value.read())
             case "d" where record.valueLength <= BlockDictionary.maxSize:
                 .dictionary(ValueDictionary(BlockDictionary(record.value)))
             default: .padding

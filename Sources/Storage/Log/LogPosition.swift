@@ -17,11 +17,6 @@ package struct LogPosition: Hashable, Sendable {
     var unspillable: Extent
     var compressed: Extent
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.write(nextSerial)
-        for extent in [head, main, unspillable, compressed] { extent.encode(into: &writer) }
-    }
-
     /// Whether all bytes that a file will ever have lie before this position.
     package func isPastFile(_ serial: UInt64) -> Bool {
         serial < nextSerial && serial != head.serial && serial != main.serial
@@ -33,23 +28,15 @@ package struct LogPosition: Hashable, Sendable {
     }
 }
 
-extension LogPosition {
-    package init?(from reader: inout ByteReader) {
-        guard let nextSerial = reader.readUInt64(), let head = Extent(from: &reader),
-            let main = Extent(from: &reader), let unspillable = Extent(from: &reader),
-            let compressed = Extent(from: &reader)
-        else { return nil }
-        self.init(
-            nextSerial: nextSerial, head: head, main: main, unspillable: unspillable,
-            compressed: compressed)
-    }
+extension LogPosition: WireStruct {
+    package static let layout = WireLayout(
+        Self.init, \.nextSerial, \.head, \.main, \.unspillable, \.compressed)
 }
 
-extension LogPosition.Extent {
-    func encode(into writer: inout ByteWriter) { writer.write(serial, UInt64(length)) }
+extension LogPosition.Extent: WireValue {
+    func write(to body: inout ByteWriter) { body.write(serial, UInt64(length)) }
 
-    init?(from reader: inout ByteReader) {
-        guard let serial = reader.readUInt64(), let length = reader.readUInt64() else { return nil }
-        self.init(serial: serial, length: Int(clamping: length))
+    static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(serial: body.read(), length: Int(clamping: body.read(UInt64.self)))
     }
 }
