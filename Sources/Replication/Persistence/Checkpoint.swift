@@ -73,8 +73,7 @@ extension Checkpoint {
     package init?(decoding bytes: [UInt8], checksum: ([UInt8]) -> UInt32) {
         guard bytes.count > 4, bytes.starts(with: Self.magic) else { return nil }
         let content = Array(bytes.dropLast(4))
-        var trailer = ByteReader(bytes.suffix(4))
-        guard trailer.readUInt32() == checksum(content) else { return nil }
+        guard bytes.suffix(4).elementsEqual(checksum(content).wireBytes) else { return nil }
         var rest = content.span.bytes.extracting(droppingFirst: Self.magic.count)
         guard let owner = try? rest.read(NodeID.self), let flags = try? rest.read(UInt8.self),
             let length = try? rest.read(UInt8.self),

@@ -31,8 +31,7 @@ final class NewFileList {
     var encoded: [UInt8] {
         var bytes = ByteWriter(capacity: 16 + 8 * serials.count)
         bytes.write(raw: Self.magic)
-        bytes.write(UInt32(serials.count))
-        for serial in serials { bytes.write(serial) }
+        serials.write(to: &bytes)
         bytes.write(WriteAheadLog.checksum(bytes.bytes))
         return bytes.bytes
     }
@@ -42,13 +41,10 @@ final class NewFileList {
         guard let bytes = try DurableFile.read(path, atMost: Self.maxSize),
             bytes.starts(with: Self.magic)
         else { return nil }
-        var reader = ByteReader(bytes.dropFirst(Self.magic.count))
-        guard let count = reader.readUInt32(), reader.remaining >= Int(count) * 8 else {
-            return nil
-        }
-        let serials = (0..<count).compactMap { _ in reader.readUInt64() }
-        let checksum = WriteAheadLog.checksum(Array(bytes.dropLast(reader.remaining)))
-        return reader.readUInt32() == checksum ? serials : nil
+        var rest = bytes.span.bytes.extracting(droppingFirst: Self.magic.count)
+        guard let serials = try? rest.read([UInt64].self) else { return nil }
+        let checksum = WriteAheadLog.checksum(Array(bytes.dropLast(rest.byteCount)))
+        return (try? rest.read(UInt32.self)) == checksum ? serials : nil
     }
 
     /// Replaces the list of the previous boot, or an invalidated one, once a checkpoint is durable.

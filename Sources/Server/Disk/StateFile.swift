@@ -99,20 +99,17 @@ final class StateFile: @unchecked Sendable {
 
     static func decode(_ bytes: [UInt8]) -> PersistedNodeState? {
         guard let body = DurableFile.verifiedBody(of: bytes, magic: magic) else { return nil }
-        var reader = ByteReader(body)
-        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
-            let bootEpoch = reader.readUInt64(), bootEpoch <= Int64.max,
-            let flag = reader.readUInt8(), let count = reader.readUInt32(),
-            let votes = reader.read(count: Int(count))
+        var rest = body.span.bytes
+        guard let id = try? rest.read(NodeID.self), let bootEpoch = try? rest.read(UInt64.self),
+            bootEpoch <= Int64.max, let flag = try? rest.read(UInt8.self),
+            let votes = try? rest.read([UInt8].self)
         else { return nil }
-        var state = PersistedNodeState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
-        guard reader.remaining > 0 else { return state }
-        state.votes = votes.withUnsafeBytes {
-            var bytes = $0.bytes
-            return try? bytes.read(RegisterVotes.self)
-        }
+        var state = PersistedNodeState(id: id, bootEpoch: bootEpoch)
+        guard !rest.isEmpty else { return state }
+        var encodedVotes = votes.span.bytes
+        state.votes = try? encodedVotes.read(RegisterVotes.self)
         state.isTopologyVerified = flag == 1
-        let response = body.suffix(reader.remaining).withUnsafeBytes { try? Response(decoding: $0) }
+        let response = rest.withUnsafeBytes { try? Response(decoding: $0) }
         guard case .topology(let topology)? = response else { return nil }
         state.topology = topology
         return state
