@@ -22,12 +22,6 @@ package struct ByteReader: Sendable {
     /// of counts do not overflow.
     package static var maxCount: Int { 1 << 48 }
 
-    /// Reads a 64-bit count, size or offset. Returns nil if it exceeds `maxCount`.
-    package mutating func readCount() -> Int? {
-        guard let number = readUInt64(), number <= Self.maxCount else { return nil }
-        return Int(number)
-    }
-
     package mutating func readNodeID() -> NodeID? {
         guard let high = readUInt64(), let low = readUInt64() else { return nil }
         return NodeID(high: high, low: low)
