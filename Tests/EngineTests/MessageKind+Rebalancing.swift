@@ -95,7 +95,7 @@ extension MessageKind {
             samples: [RegisterReply(votes: nil).encoded(), RegisterReply(votes: promise).encoded()]
         ) { RegisterReply(decoding: $0.bytes)?.encoded() },
         MessageKind(name: "statusQuery", samples: [[0], [1], [2]]) {
-            StatusQueryMessage(decoding: $0.bytes)?.encoded()
+            StatusQueries.Report(decoding: $0.bytes)?.encoded()
         },
     ]
 }

@@ -434,12 +434,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "subscribers",
             samples: [
-                SubscribersMessage(query: .channels([[1], [2, 3]])).encoded(),
-                SubscribersMessage(query: .matching(nil)).encoded(),
-                SubscribersMessage(query: .matching([42])).encoded(),
-                SubscribersMessage(query: .patterns).encoded(),
+                SubscribersQuery.channels([[1], [2, 3]]).encoded(),
+                SubscribersQuery.matching(nil).encoded(),
+                SubscribersQuery.matching([42]).encoded(),
+                SubscribersQuery.patterns.encoded(),
             ]
-        ) { SubscribersMessage(decoding: $0.bytes)?.encoded() },
+        ) { SubscribersQuery(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "spaceReply",
             samples: [SpaceReplyMessage(free: ReplicaSpace(memory: 7, log: 9)).encoded()]

@@ -241,8 +241,7 @@ struct IncomingMessage {
             let message = try decode(JournalProbeReply.self)
             node.feeds.recipient(of: request)?.receive(message, envelope)
         case .statusQuery:
-            let reply = StatusReplyMessage(
-                response: node.report(try decode(StatusQueryMessage.self).report))
+            let reply = StatusReplyMessage(response: node.report(try decode()))
             _ = context.send(reply, request, to: sender)
         case .statusReply:
             node.statusQueries.finish(

@@ -4,7 +4,9 @@ package import GrepvineReplication
 /// Asks members for the reports that `grepvine status` gets from each of them directly.
 package struct StatusQueries {
     /// A report of a member. The raw values are part of the wire format.
-    package enum Report: UInt8, CaseIterable, Sendable, WireValue {
+    package enum Report: UInt8, CaseIterable, Sendable, DecodablePeerMessage, WireValue {
+        package static let kind = PeerMessageKind.statusQuery
+
         case health, repair, settings
     }
 
@@ -22,7 +24,7 @@ package struct StatusQueries {
             throw .notApplied(.overloaded, "too many status requests are in progress")
         }
         let id = context.nextID()
-        guard context.send(StatusQueryMessage(report: report), id, to: member) else {
+        guard context.send(report, id, to: member) else {
             return context.reply(Self.disconnected(context), to: request)
         }
         pending[id] = (request, member)
@@ -51,13 +53,6 @@ package struct StatusQueries {
         guard let query = pending.removeValue(forKey: id) else { return }
         context.reply(response, to: query.request)
     }
-}
-
-package struct StatusQueryMessage: DecodablePeerMessage, WireStruct {
-    package static let kind = PeerMessageKind.statusQuery
-    package static let layout = WireLayout(Self.init, \.report)
-
-    package let report: StatusQueries.Report
 }
 
 package struct StatusReplyMessage: DecodablePeerMessage, WireStruct {

@@ -239,9 +239,8 @@ package struct PubSub {
         _ context: NodeContext
     ) {
         let requestID = context.nextID()
-        let message = SubscribersMessage(query: query)
         let peers = (query.fitsInMessage ? reachablePeers(context) : []).filter {
-            context.send(message, requestID, to: $0) && !context.isUnresponsive($0)
+            context.send(query, requestID, to: $0) && !context.isUnresponsive($0)
         }
         let poll = PendingSubscribersQuery(
             requester: requester, query: query, waiting: Set(peers),
@@ -255,10 +254,10 @@ package struct PubSub {
     }
 
     package func handleSubscribers(
-        _ message: SubscribersMessage, _ requestID: UInt64, from peer: NodeID,
+        _ query: SubscribersQuery, _ requestID: UInt64, from peer: NodeID,
         _ context: NodeContext
     ) {
-        let reply = SubscribersReplyMessage(subscriptions.counts(message.query))
+        let reply = SubscribersReplyMessage(subscriptions.counts(query))
         _ = context.send(reply, requestID, to: peer)
     }
 
@@ -483,7 +482,10 @@ extension KeyChange.Kind {
     }
 }
 
-extension SubscribersQuery: WireValue {
+/// As a message, a query requests a peer's subscriber counts.
+extension SubscribersQuery: DecodablePeerMessage, WireValue {
+    package static let kind = PeerMessageKind.subscribers
+
     package var isValid: Bool {
         guard case .matching(let pattern?) = self else { return fitsInMessage }
         return pattern.count <= UInt16.max
@@ -513,15 +515,7 @@ extension SubscribersQuery: WireValue {
     }
 }
 
-/// Requests a peer's subscriber counts for a PUBSUB command.
-package struct SubscribersMessage: DecodablePeerMessage, WireStruct {
-    package static let kind = PeerMessageKind.subscribers
-    package static let layout = WireLayout(Self.init, \.query)
-
-    var query: SubscribersQuery
-}
-
-/// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
+/// Reply to a `SubscribersQuery` with the number of subscribers to each channel or pattern.
 package struct SubscribersReplyMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.subscribersReply
     package static let layout = WireLayout(Self.init, \.counts)
