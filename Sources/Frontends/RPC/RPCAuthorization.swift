@@ -219,7 +219,7 @@ extension RPCAuthorization {
         case .writeBatch:
             return Self.filter(body) { rest in
                 var reader = BatchFrameReader(rest)
-                guard let id = reader.nextID(),
+                guard let id = reader.word(),
                     let record = RecordView.validated(
                         UnsafeRawBufferPointer(rebasing: rest[8...]), checkingCRC: false)
                 else { return nil }

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import GrepvineTransport
 
 /// `deltaBatch`: an `acceptBatch` in which each value is a difference from a *base*, a record that
 /// the replica probably stores (docs/design/data-types.md). The replica rebuilds each record, so it
@@ -16,7 +17,7 @@ enum DeltaBatchMessage {
         private let delta: UnsafeRawBufferPointer
         let suffix: AcceptBatchMessage.Suffix
 
-        init?(from reader: inout BatchItemReader) {
+        init?(from reader: inout BatchFrameReader) {
             guard let baseKey = reader.key(), let version = reader.version(),
                 let hash = reader.word(), let head = reader.string(), let delta = reader.string(),
                 let suffix = AcceptBatchMessage.Suffix(from: &reader)

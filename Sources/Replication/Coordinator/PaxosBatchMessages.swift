@@ -9,7 +9,7 @@ import GrepvineTransport
 /// These members code the part of an item that follows the length-prefixed key: the ballot, a flag,
 /// and the transaction's ID if the flag is 1.
 extension PaxosPrepareMessage {
-    init?(from reader: inout BatchItemReader) {
+    init?(from reader: inout BatchFrameReader) {
         guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1 else { return nil }
         var transaction: CommitRecord.ID?
         if flag == 1 {
@@ -54,7 +54,7 @@ enum AcceptBatchMessage {
             (self.admission, self.base, self.replies) = (admission, base, replies)
         }
 
-        init?(from reader: inout BatchItemReader) {
+        init?(from reader: inout BatchFrameReader) {
             guard let admission = reader.byte().flatMap(WriteAdmission.init(rawValue:)),
                 let flag = reader.byte(), flag <= 1
             else { return nil }

@@ -96,20 +96,20 @@ package struct PeerBatchHandler {
         guard let outbox = outbox(of: peer, context) else { return true }
         var batch = spareBatch.take()
         defer { spareBatch = batch }
-        var reader = BatchItemReader(body)
-        while reader.remaining > 0 {
+        var reader = BatchFrameReader(body)
+        while !reader.isAtEnd {
             guard let id = reader.word() else { return false }
-            let start = reader
+            let start = reader.rest
             guard let key = reader.key(), PaxosPrepareMessage(from: &reader) != nil else {
                 return false
             }
             let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
-            batch.append(
-                id, RecordStore.Prefetch(hash, for: .version), bytes: reader.bytes(since: start))
+            let item = UnsafeRawBufferPointer(rebasing: start.dropLast(reader.rest.count))
+            batch.append(id, RecordStore.Prefetch(hash, for: .version), bytes: item)
         }
         for index in batch.indices {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
-            var item = BatchItemReader(bytes)
+            var item = BatchFrameReader(bytes)
             guard let key = item.key(), let prepare = PaxosPrepareMessage(from: &item),
                 context.admits(epoch: epoch, for: hash.partition),
                 let version = replica.promise(prepare, on: key, hash, context)
@@ -148,10 +148,11 @@ package struct PeerBatchHandler {
         guard let position = context.peers.position(of: peer) else { return true }
         var batch = spareBatch.take()
         defer { spareBatch = batch }
-        var reader = BatchItemReader(body)
-        while reader.remaining > 0 {
-            guard let id = reader.word(), let record = reader.record(),
-                AcceptBatchMessage.Suffix(from: &reader) != nil
+        var reader = BatchFrameReader(body)
+        while !reader.isAtEnd {
+            guard let id = reader.word(),
+                let record = RecordView.validated(reader.rest, checkingCRC: false),
+                reader.take(record.size) != nil, AcceptBatchMessage.Suffix(from: &reader) != nil
             else { return false }
             batch.append(
                 id, RecordStore.Prefetch(replica.store.hash(of: record), for: .write),
@@ -172,8 +173,8 @@ package struct PeerBatchHandler {
         _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let position = context.peers.position(of: peer) else { return true }
-        var (reader, rebuilt) = (BatchItemReader(body), ByteWriter(capacity: 16 << 10))
-        while reader.remaining > 0 {
+        var (reader, rebuilt) = (BatchFrameReader(body), ByteWriter(capacity: 16 << 10))
+        while !reader.isAtEnd {
             guard let id = reader.word(), let item = DeltaBatchMessage.Item(from: &reader) else {
                 return false
             }

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import GrepvineTransport
 import TestSupport
 import Testing
 
@@ -133,7 +134,7 @@ struct WriteDeltaTests {
 
     private static func rebuilt(_ item: [UInt8], from base: Record) -> [UInt8]? {
         item.withUnsafeBytes { bytes in
-            var (reader, record) = (BatchItemReader(bytes), ByteWriter())
+            var (reader, record) = (BatchFrameReader(bytes), ByteWriter())
             guard let item = DeltaBatchMessage.Item(from: &reader) else { return nil }
             let isValid = withView(base) {
                 item.isBased(on: $0) && item.rebuild(from: $0, into: &record)

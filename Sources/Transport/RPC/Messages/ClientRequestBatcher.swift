@@ -56,17 +56,14 @@ package struct ClientRequestBatcher: ~Copyable {
     }
 }
 
-/// Reads the items of a batch frame, each of which starts with a request ID. The `next…` methods
-/// return nil both at the end and on malformed input; `isAtEnd` distinguishes the two.
+/// Reads the items of a batch frame, each of which starts with a request ID. The methods return nil
+/// both at the end and on malformed input; after a `next…` method, `isAtEnd` distinguishes the two.
 package struct BatchFrameReader {
-    private var rest: UnsafeRawBufferPointer
+    package private(set) var rest: UnsafeRawBufferPointer
 
     package init(_ body: UnsafeRawBufferPointer) { rest = body }
 
     package var isAtEnd: Bool { rest.isEmpty }
-
-    /// Returns the next request ID of a `writeBatchReply` frame.
-    package mutating func nextID() -> UInt64? { take(8)?.word(at: 0) }
 
     /// Returns the next item of a `versionBatchReply` frame.
     package mutating func nextVersion() -> (id: UInt64, version: GrepvineVersion)? {
@@ -106,7 +103,26 @@ package struct BatchFrameReader {
         return (id, record)
     }
 
-    private mutating func take(_ count: Int) -> UnsafeRawBufferPointer? {
+    package mutating func byte() -> UInt8? { take(1)?[0] }
+
+    package mutating func word() -> UInt64? { take(8)?.word(at: 0) }
+
+    package mutating func version() -> GrepvineVersion? { take(16)?.version(at: 0) }
+
+    /// Reads a byte string with a 4-byte length.
+    package mutating func string() -> UnsafeRawBufferPointer? {
+        guard let length = take(4)?.loadUnaligned(as: UInt32.self) else { return nil }
+        return take(Int(UInt32(littleEndian: length)))
+    }
+
+    /// Reads a key with a 2-byte length.
+    package mutating func key() -> UnsafeRawBufferPointer? {
+        guard let length = take(2)?.loadUnaligned(as: UInt16.self), length != 0 else { return nil }
+        return take(Int(UInt16(littleEndian: length)))
+    }
+
+    /// Reads `count` bytes, which point into the frame.
+    package mutating func take(_ count: Int) -> UnsafeRawBufferPointer? {
         guard count <= rest.count else { return nil }
         defer { rest = UnsafeRawBufferPointer(rebasing: rest[count...]) }
         return UnsafeRawBufferPointer(rebasing: rest[..<count])

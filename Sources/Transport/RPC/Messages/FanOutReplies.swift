@@ -21,7 +21,7 @@ package enum FanOutReplies {
             guard let message = ReadReplyMessage(decoding: body.bytes) else { return false }
             read(header.requestID) { _ in message.reply }
             return true
-        case .writeBatchReply: while let id = reader.nextID() { write(id, .accepted) }
+        case .writeBatchReply: while let id = reader.word() { write(id, .accepted) }
         case .versionBatchReply:
             while let (id, version) = reader.nextVersion() {
                 read(id) { wantsValue in
