@@ -83,7 +83,7 @@ extension UnsafeRawBufferPointer {
     }
 
     /// Counts the line feeds in `start..<end`.
-    func lineFeeds(from start: Int, to end: Int) -> Int {
+    package func lineFeeds(from start: Int, to end: Int) -> Int {
         var index = start
         var count = 0
         let feed = SIMD16<UInt8>(repeating: 10)

@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineSearch
 import GrepvineTransport
 
 /// A regular file whose content has been hashed, so that any part of it can be imported later.
@@ -98,17 +99,5 @@ struct LineRangeReader: ImportSource {
 }
 
 extension ArraySlice<UInt8> {
-    /// The number of line feeds. `memchr` is used for speed, and `position` never passes `end`.
-    fileprivate var lineFeedCount: Int {
-        withUnsafeBytes { bytes in
-            guard var position = bytes.baseAddress else { return 0 }
-            let end = position + bytes.count
-            var count = 0
-            while let found = memchr(position, Int32(UInt8.lineFeed), end - position) {
-                position = UnsafeRawPointer(found) + 1
-                count += 1
-            }
-            return count
-        }
-    }
+    fileprivate var lineFeedCount: Int { withUnsafeBytes { $0.lineFeeds(from: 0, to: $0.count) } }
 }
