@@ -99,9 +99,7 @@ package struct ExportRecord: Hashable, Sendable {
         if token == .object, json.nextMember(), json.string.elementsEqual("bytes".utf8),
             json.nextValue() == .string
         {
-            var text = json.string
-            for _ in 0..<2 where text.last == UInt8(ascii: "=") { text.removeLast() }
-            if let bytes = Base64.decoded(text), !json.nextMember() { return bytes }
+            if let bytes = [UInt8](base64: json.string), !json.nextMember() { return bytes }
         }
         throw invalid(#"\#(name) must be a string or {"bytes":"BASE64"}"#)
     }
@@ -126,8 +124,6 @@ package struct ExportRecord: Hashable, Sendable {
         if controls * 8 <= bytes.count, let text = String(validating: bytes, as: UTF8.self) {
             return json.member(name, text)
         }
-        var text: [UInt8] = []
-        Base64.append(bytes, to: &text)
-        json.object(name) { $0.member("bytes", String(decoding: text, as: UTF8.self)) }
+        json.object(name) { $0.member("bytes", bytes.base64) }
     }
 }

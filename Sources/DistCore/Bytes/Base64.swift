@@ -6,12 +6,6 @@ package enum Base64 {
         bytes += repeatElement(UInt8(ascii: "="), count: (3 - data.count % 3) % 3)
     }
 
-    /// Decodes Base64 text; the caller must check and strip the padding. Returns nil for invalid or
-    /// non-canonical input, so no two texts decode to the same bytes.
-    package static func decoded(_ characters: some Sequence<UInt8>) -> [UInt8]? {
-        decoded(characters, in: .standard)
-    }
-
     /// The 64 characters of a Base64 variant. Variants differ only in the last two.
     struct Alphabet {
         fileprivate let characters: [UInt8]
@@ -43,6 +37,8 @@ package enum Base64 {
         if count > 0 { bytes.append(alphabet.characters[bits << (6 - count) & 63]) }
     }
 
+    /// Decodes text without padding. Returns nil for invalid or non-canonical input, so no two
+    /// texts decode to the same bytes.
     static func decoded(_ characters: some Sequence<UInt8>, in alphabet: Alphabet) -> [UInt8]? {
         var bytes: [UInt8] = []
         var bits = 0
@@ -59,5 +55,21 @@ package enum Base64 {
         }
         guard count < 6, bits & (1 << count - 1) == 0 else { return nil }
         return bytes
+    }
+}
+
+extension [UInt8] {
+    /// Decodes Base64, with or without padding.
+    package init?(base64 text: some BidirectionalCollection<UInt8>) {
+        let padding = text.reversed().prefix(2).prefix { $0 == UInt8(ascii: "=") }.count
+        guard let bytes = Base64.decoded(text.dropLast(padding), in: .standard) else { return nil }
+        self = bytes
+    }
+
+    /// The bytes in Base64, with padding.
+    package var base64: String {
+        var text: [UInt8] = []
+        Base64.append(self, to: &text)
+        return String(decoding: text, as: UTF8.self)
     }
 }

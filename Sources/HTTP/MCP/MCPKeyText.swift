@@ -34,19 +34,6 @@ enum MCPKeyText {
 }
 
 extension [UInt8] {
-    /// Decodes Base64, with or without padding.
-    init?(base64 text: some BidirectionalCollection<UInt8>) {
-        let padding = text.reversed().prefix(2).prefix { $0 == UInt8(ascii: "=") }.count
-        guard let bytes = Base64.decoded(text.dropLast(padding)) else { return nil }
-        self = bytes
-    }
-
-    var base64: String {
-        var text: [UInt8] = []
-        Base64.append(self, to: &text)
-        return String(decoding: text, as: UTF8.self)
-    }
-
     /// Returns the nearest offset at or before `offset` that is not inside a UTF-8 sequence.
     func characterStart(at offset: Int) -> Int {
         guard offset < count else { return count }

@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import GrepvineDocuments
 package import GrepvineJSON
 import GrepvineTransport

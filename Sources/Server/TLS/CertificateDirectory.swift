@@ -31,9 +31,7 @@ package struct CertificateDirectory: Sendable {
         for (stem, name, hosts) in try Self.subjects(hosts) {
             files += Self.files(stem, try authority.issue(name, hosts: hosts, lifetime: lifetime))
         }
-        var gossipKey: [UInt8] = []
-        Base64.append(GrepvineSecretKey.random().bytes, to: &gossipKey)
-        let text = String(decoding: gossipKey, as: UTF8.self) + "\n"
+        let text = GrepvineSecretKey.random().bytes.base64 + "\n"
         files.append(File(name: "gossip.key", text: text, isSecret: true))
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw Self.failure(path) }
         return try add(files)

@@ -19,9 +19,7 @@ extension Command {
     static let keyringGenerate = Command(
         "keyring generate", summary: "Generate a gossip encryption key and print it."
     ) { invocation in
-        var text: [UInt8] = []
-        Base64.append(GrepvineSecretKey.random().bytes, to: &text)
-        invocation.console.output.write(String(decoding: text, as: UTF8.self) + "\n")
+        invocation.console.output.write(GrepvineSecretKey.random().bytes.base64 + "\n")
         return .success
     }
 
