@@ -35,20 +35,6 @@ enum UTF8Decoding {
 
     @inline(__always)
     static func forEachByte(of scalar: UInt32, _ body: (UInt8) -> Void) {
-        if scalar < 0x80 {
-            body(UInt8(scalar))
-        } else if scalar < 0x800 {
-            body(UInt8(0xc0 | scalar >> 6))
-            body(UInt8(0x80 | scalar & 0x3f))
-        } else {
-            if scalar < 0x1_0000 {
-                body(UInt8(0xe0 | scalar >> 12))
-            } else {
-                body(UInt8(0xf0 | scalar >> 18))
-                body(UInt8(0x80 | scalar >> 12 & 0x3f))
-            }
-            body(UInt8(0x80 | scalar >> 6 & 0x3f))
-            body(UInt8(0x80 | scalar & 0x3f))
-        }
+        UTF8.encode(Unicode.Scalar(scalar) ?? "\u{fffd}", into: body)
     }
 }
