@@ -208,20 +208,17 @@ package struct ClusterTime: Sendable {
     }
 
     private static func offset(_ wall: GrepvineTime, _ instant: Instant) -> Int64 {
-        let (nanoseconds, overflow) = wall.milliseconds.multipliedReportingOverflow(by: 1_000_000)
-        let time = overflow ? (wall.milliseconds < 0 ? .min : .max) : nanoseconds
+        let time = Int64(clamping: Int128(wall.milliseconds) * 1_000_000)
         return time.subtractingSaturated(instant.nanoseconds)
     }
 }
 
 extension Int64 {
     fileprivate func addingSaturated(_ other: Int64) -> Int64 {
-        let (sum, overflow) = addingReportingOverflow(other)
-        return overflow ? (other < 0 ? .min : .max) : sum
+        Int64(clamping: Int128(self) + Int128(other))
     }
 
     fileprivate func subtractingSaturated(_ other: Int64) -> Int64 {
-        let (difference, overflow) = subtractingReportingOverflow(other)
-        return overflow ? (other < 0 ? .max : .min) : difference
+        Int64(clamping: Int128(self) - Int128(other))
     }
 }
