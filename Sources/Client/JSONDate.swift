@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 #if canImport(FoundationEssentials)
     import FoundationEssentials
 #else
@@ -24,7 +26,7 @@ struct JSONDate: Codable {
         let seconds = date.timeIntervalSinceReferenceDate
         var text = Date(timeIntervalSinceReferenceDate: seconds.rounded(.down)).formatted(.iso8601)
         if seconds != seconds.rounded(.down) {
-            let digits = Self.fractionDigits(of: abs(seconds))
+            let digits = String(seconds.decimalText.drop { $0 != "." }.dropFirst())
             text = "\(text.dropLast()).\(seconds < 0 ? Self.complement(of: digits) : digits)Z"
         }
         try text.encode(to: encoder)
@@ -46,15 +48,6 @@ struct JSONDate: Codable {
                 ? "-\(-(whole + 1)).\(Self.complement(of: digits))" : "\(whole).\(digits)"
         }
         date = Date(timeIntervalSinceReferenceDate: decimal.flatMap(Double.init) ?? start)
-    }
-
-    /// The digits after the point in the shortest decimal form of a positive number.
-    private static func fractionDigits(of number: Double) -> String {
-        let parts = number.description.split(separator: "e")
-        guard parts.count == 2, let exponent = Int(parts[1]) else {
-            return String(parts[0].drop { $0 != "." }.dropFirst())
-        }
-        return String(repeating: "0", count: -exponent - 1) + parts[0].filter { $0 != "." }
     }
 
     /// Subtracts a fraction, whose last digit is not zero, from one.

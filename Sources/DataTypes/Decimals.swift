@@ -149,12 +149,9 @@ struct FixedPointDecimal {
     }
 
     var text: String {
-        let all = String(digits.magnitude)
-        let padded = String(repeating: "0", count: max(0, scale + 1 - all.count)) + all
-        var fraction = padded.suffix(scale)
-        while fraction.last == "0" { fraction.removeLast() }
-        return (digits < 0 ? "-" : "") + padded.dropLast(scale)
-            + (fraction.isEmpty ? "" : "." + fraction)
+        var text = digits.fixedPoint(decimals: scale)
+        while text.last == "0" { text.removeLast() }
+        return text.last == "." ? String(text.dropLast()) : text
     }
 
     /// Returns the exact sum of two decimal strings, or the floating-point `sum` if the exact one
