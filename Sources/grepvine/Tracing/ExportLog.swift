@@ -3,13 +3,11 @@ import GrepvineReplication
 
 /// Decides which events the span export logs: each kind of warning at most once a minute.
 struct ExportLog {
-    private static let interval = Duration.seconds(60)
+    private enum Warning { case problem, overflow }
 
-    private var nextProblem = Instant.start
-    private var suppressed = 0
+    private var limiter = LogLimiter<Warning>(interval: .seconds(60))
     /// Whether a problem was logged and no request has succeeded since.
     private var isFailing = false
-    private var nextOverflow = Instant.start
     private var loggedOverflow: UInt64 = 0
 
     mutating func event(for result: ExportResult, at now: Instant) -> LogEvent? {
@@ -17,11 +15,8 @@ struct ExportLog {
             defer { isFailing = false }
             return isFailing ? LogEvent(.info, "trace-export-resumed") : nil
         }
-        guard now >= nextProblem else {
-            suppressed += 1
-            return nil
-        }
-        defer { (nextProblem, suppressed, isFailing) = (now + Self.interval, 0, true) }
+        guard let suppressed = limiter.admit(.problem, now: now) else { return nil }
+        isFailing = true
         return LogEvent(
             .warning, "trace-export-failed",
             ["reason": .text(problem), "suppressed": .count(suppressed)])
@@ -29,8 +24,10 @@ struct ExportLog {
 
     /// - Parameter overflowed: The total number of spans for which the queues had no room.
     mutating func event(overflowed: UInt64, at now: Instant) -> LogEvent? {
-        guard overflowed > loggedOverflow, now >= nextOverflow else { return nil }
-        defer { (nextOverflow, loggedOverflow) = (now + Self.interval, overflowed) }
+        guard overflowed > loggedOverflow, limiter.admit(.overflow, now: now) != nil else {
+            return nil
+        }
+        defer { loggedOverflow = overflowed }
         return LogEvent(
             .warning, "trace-queue-full", ["dropped": .count(overflowed - loggedOverflow)])
     }

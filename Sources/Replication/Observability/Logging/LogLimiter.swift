@@ -1,8 +1,8 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// Rate limiter for log lines: allows one line per subject per interval, for at most 64 subjects at
 /// a time, so that a flood of bad input cannot flood the log.
-struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
+package struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
     private struct Entry {
         var end: Instant
         var suppressed = 0
@@ -13,11 +13,11 @@ struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
     /// Subjects that were logged recently. Behaviour does not depend on the iteration order.
     private var recent: [Subject: Entry] = [:]
 
-    init(interval: Duration = .seconds(10)) { self.interval = interval }
+    package init(interval: Duration = .seconds(10)) { self.interval = interval }
 
     /// Returns nil if a log line about `subject` must be suppressed now, otherwise the number of
     /// its lines suppressed since one was last logged.
-    mutating func admit(_ subject: Subject, now: Instant) -> Int? {
+    package mutating func admit(_ subject: Subject, now: Instant) -> Int? {
         if let entry = recent[subject], now < entry.end {
             recent[subject]?.suppressed += 1
             return nil
