@@ -29,21 +29,12 @@ package struct PerKeySequencer {
 
     /// The requests that wait behind the one in flight for a connection and key.
     private struct RequestQueue {
-        var waiting: [QueuedRequest] = []
-        /// The index of the first request in `waiting` that has not been started.
-        var next = 0
+        var waiting: ArraySlice<QueuedRequest> = []
         /// The newest version that the connection has written to the key since this queue was
         /// created.
         var lastWritten = GrepvineVersion.zero
         /// Whether the latest request has failed.
         var hasFailed = false
-
-        var first: QueuedRequest? { next < waiting.count ? waiting[next] : nil }
-
-        mutating func removeFirst() {
-            next += 1
-            if next == waiting.count { (waiting, next) = ([], 0) }
-        }
     }
 
     /// The IDs of the queues that have a request in flight. An ID is a hash of connection and key.
@@ -103,7 +94,7 @@ package struct PerKeySequencer {
         guard !queues.isEmpty, let index = queues.index(forKey: queueID) else {
             return busy.remove(queueID)
         }
-        guard queues.values[index].first != nil else {
+        guard !queues.values[index].waiting.isEmpty else {
             queues.remove(at: index)
             return busy.remove(queueID)
         }
@@ -132,12 +123,11 @@ package struct PerKeySequencer {
         waiting: QueuedRequest, after: GrepvineVersion
     )? {
         guard let queueID = ready.popLast(), let index = queues.index(forKey: queueID),
-            var waiting = queues.values[index].first
+            var waiting = queues.values[index].waiting.popFirst()
         else { return nil }
         if !waiting.hasClientDeadline, !queues.values[index].hasFailed {
             waiting.deadline = deadline
         }
-        queues.values[index].removeFirst()
         bytes -= waiting.request.valueBytes
         return (waiting, queues.values[index].lastWritten)
     }
@@ -147,9 +137,9 @@ package struct PerKeySequencer {
     package mutating func takeIdentical(_ queueID: UInt64, to request: Request) -> [RequestID] {
         guard let index = queues.index(forKey: queueID) else { return [] }
         var identical: [RequestID] = []
-        while let waiting = queues.values[index].first, waiting.request == request {
+        while let waiting = queues.values[index].waiting.first, waiting.request == request {
             identical.append(waiting.id.withoutTicket)
-            queues.values[index].removeFirst()
+            queues.values[index].waiting.removeFirst()
         }
         return identical
     }
@@ -164,7 +154,7 @@ package struct PerKeySequencer {
         // The configuration is costly to copy, and most keys have no queue.
         let configuration = configuration()
         var (commands, size): ([AtomicCommand], Int) = ([], 0)
-        for waiting in queue.waiting[queue.next...].prefix(limit) {
+        for waiting in queue.waiting.prefix(limit) {
             guard size < Self.maxBatchBytes, waiting.request.orderedKey == key,
                 let command = waiting.batchable(configuration)
             else { break }
@@ -178,9 +168,8 @@ package struct PerKeySequencer {
     mutating func take(_ count: Int, from queueID: UInt64) -> [RequestID] {
         guard let index = queues.index(forKey: queueID) else { return [] }
         return (0..<count).compactMap { _ in
-            guard let waiting = queues.values[index].first else { return nil }
+            guard let waiting = queues.values[index].waiting.popFirst() else { return nil }
             bytes -= waiting.request.valueBytes
-            queues.values[index].removeFirst()
             return waiting.id.withoutTicket
         }
     }
