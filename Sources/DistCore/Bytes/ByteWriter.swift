@@ -22,6 +22,8 @@ package struct ByteWriter: Sendable {
 
     package mutating func write(_ number: UInt64) { append(number.littleEndian) }
 
+    package mutating func write(varint number: Int) { bytes.append(varint: number) }
+
     /// Writes two numbers with one append.
     package mutating func write(_ first: UInt64, _ second: UInt64) {
         unsafe withUnsafeBytes(of: (first.littleEndian, second.littleEndian)) {

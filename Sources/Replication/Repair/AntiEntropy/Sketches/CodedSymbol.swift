@@ -47,18 +47,10 @@ extension ByteWriter {
         for (index, symbol) in symbols.enumerated() {
             write(symbol.sum)
             write(symbol.checksum)
-            write(signed: symbol.count &- CodedSymbol.expectedCount(first + index, of: entries))
+            let deviation = symbol.count &- CodedSymbol.expectedCount(first + index, of: entries)
+            // Zigzag encoding keeps small negative numbers short.
+            write(varint: Int((deviation << 1) ^ (deviation >> 63)))
         }
-    }
-
-    /// Writes a zigzag-encoded varint.
-    private mutating func write(signed number: Int64) {
-        var rest = UInt64(bitPattern: (number << 1) ^ (number >> 63))
-        while rest > 0x7f {
-            write(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        write(UInt8(rest))
     }
 }
 
