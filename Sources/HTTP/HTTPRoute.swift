@@ -74,7 +74,7 @@ struct HTTPRoute: Sendable {
         let method = request.isHead ? "GET" : request.method
         for route in table where route.method == method {
             guard let encoded = route.argument(in: request.path) else { continue }
-            guard let argument = HTTPRequest.decodedPath(encoded) else {
+            guard let argument = percentDecoded(encoded) else {
                 throw .badRequest("invalid percent-encoding in the path")
             }
             return (route, argument)

@@ -9,7 +9,7 @@ package func hexDigit(_ byte: UInt8) -> UInt8? {
 }
 
 /// Removes percent-encoding. Returns nil if an escape is malformed.
-package func percentDecoded(_ text: Substring.UTF8View, plusIsSpace: Bool) -> [UInt8]? {
+package func percentDecoded(_ text: Substring.UTF8View, plusIsSpace: Bool = false) -> [UInt8]? {
     var bytes: [UInt8] = []
     var rest = text.makeIterator()
     while let byte = rest.next() {

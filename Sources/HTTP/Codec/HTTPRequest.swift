@@ -44,11 +44,6 @@ package struct HTTPRequest: Hashable, Sendable {
     /// Returns the comma-separated items of all headers called `name`, in lowercase.
     package func list(_ name: String) -> [String] { headers.list(name) }
 
-    /// Returns a part of a path without percent-encoding; nil if an escape is malformed.
-    package static func decodedPath(_ text: Substring.UTF8View) -> [UInt8]? {
-        percentDecoded(text, plusIsSpace: false)
-    }
-
     /// The percent-decoded query parameters, in order. A parameter without `=` has an empty value.
     /// Nil if an escape is malformed.
     package var parameters: [HTTPParameter]? {

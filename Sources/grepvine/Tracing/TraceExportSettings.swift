@@ -122,7 +122,7 @@ struct TraceExportSettings: Sendable {
         for item in (values[flag] ?? "").split(separator: ",") {
             let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[0].trimmed.isEmpty,
-                let bytes = HTTPRequest.decodedPath(parts[1].trimmed[...].utf8),
+                let bytes = percentDecoded(parts[1].trimmed[...].utf8),
                 let value = String(validating: bytes, as: UTF8.self)
             else {
                 throw CommandError(

@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import TestSupport
 import Testing
 
@@ -35,7 +36,7 @@ import Testing
         #expect(get.header("x-a") == "b" && get.acceptsChunkedEncoding)
         let put = try #require(request(Self.put))
         #expect(get.framing == .length(0) && put.framing == .length(5) && !put.keepsAlive)
-        #expect(HTTPRequest.decodedPath(put.path[...].utf8) == Array("/v1/keys/a/b".utf8))
+        #expect(percentDecoded(put.path[...].utf8) == Array("/v1/keys/a/b".utf8))
         let head = try #require(request("HEAD / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n"))
         #expect(
             head.isHead && head.keepsAlive && !head.acceptsChunkedEncoding && head.parameters == [])

@@ -52,7 +52,7 @@ struct RedisURL: Hashable, Sendable {
 
     private static func unescaped(_ text: ArraySlice<UInt8>) throws(CommandError) -> [UInt8] {
         let encoded = String(decoding: text, as: UTF8.self)
-        guard let bytes = percentDecoded(encoded[...].utf8, plusIsSpace: false) else {
+        guard let bytes = percentDecoded(encoded[...].utf8) else {
             throw invalid("write % as %25 in a user or password")
         }
         return bytes
