@@ -121,7 +121,7 @@ extension HTTPBytes {
 }
 
 extension UInt8 {
-    var isHTTPToken: Bool {
+    package var isHTTPToken: Bool {
         (0x61...0x7a).contains(self | 0x20) || (0x30...0x39).contains(self)
             || "!#$%&'*+-.^_`|~".utf8.contains(self)
     }

@@ -98,10 +98,7 @@ struct TraceExportSettings: Sendable {
     }
 
     private static func check(_ header: Pair, source: String) throws(CommandError) {
-        let isToken = header.name.allSatisfy {
-            $0.isASCII && ($0.isLetter || $0.isNumber || "!#$%&'*+-.^_`|~".contains($0))
-        }
-        guard isToken, !header.name.isEmpty else {
+        guard header.name.utf8.allSatisfy(\.isHTTPToken), !header.name.isEmpty else {
             throw CommandError("\(source): the name is not a valid HTTP header name")
         }
         guard !reservedHeaders.contains(header.name.lowercased()) else {
