@@ -125,16 +125,6 @@ extension Invocation {
     }
 }
 
-extension GrepvineContentType {
-    var name: String {
-        switch self {
-        case .json: "json"
-        case .text: "text"
-        default: "bytes"
-        }
-    }
-}
-
 /// Reads the value argument of `set`: a literal, `@FILE`, or `-` for standard input.
 enum ValueArgumentReader {
     static func bytes(_ argument: RawArgument, _ console: Console) throws(CommandError) -> [UInt8] {
@@ -156,7 +146,8 @@ enum EntryFormatter {
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("key", data: key.bytes)
             json.member("value", data: entry.value)
-            json.member("type", entry.contentType.name)
+            json.member(
+                "type", entry.contentType.isCollection ? "bytes" : entry.contentType.recordName)
             json.member("version", "\(entry.version)")
             json.member("expiry", entry.expiry?.milliseconds)
             json.member("may_be_stale", entry.mayBeStale)

@@ -108,7 +108,7 @@ struct MCPChanges: MCPToolRun {
         case .change(let change):
             Item(
                 kind: "\(change.kind)", key: MCPKeyText.encoded(change.key.bytes),
-                version: change.version, contentType: change.contentType?.documentType,
+                version: change.version, contentType: change.contentType?.recordName,
                 value: change.value.map { MCPExcerpt($0) })
         case .flush(let version): Item(kind: "flush", version: version)
         case .gap(let gap): Item(kind: "gap", gap: gap)

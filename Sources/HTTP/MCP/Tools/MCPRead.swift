@@ -125,7 +125,7 @@ struct MCPRead: MCPToolRun {
         if lines.last?.isEmpty == true { lines.removeLast() }
         let (last, name) = (first + lines.count - 1, MCPKeyText.encoded(key.bytes))
         let heading =
-            "\(name) (version \(entry.version), \(entry.contentType.documentType)"
+            "\(name) (version \(entry.version), \(entry.contentType.recordName)"
             + (entry.expiry.map { ", expires at \($0.rfc3339)" } ?? "") + "), "
             + (total == 0 ? "empty" : "lines \(first)-\(last) of \(total)")
         let body =
@@ -135,7 +135,7 @@ struct MCPRead: MCPToolRun {
         return MCPResult(coverage, lines: [heading] + notes + body) { json in
             json.member("key", name)
             json.member("version", entry.version.description)
-            json.member("content_type", entry.contentType.documentType)
+            json.member("content_type", entry.contentType.recordName)
             json.member("expires_at", entry.expiry?.rfc3339)
             json.member("first_line", first)
             json.member("last_line", last)
@@ -168,12 +168,5 @@ extension StoredEntry {
                     + " and a read with decode can show")
         }
         self = entry
-    }
-}
-
-extension GrepvineContentType {
-    /// The name of the type in a result: `text`, `json`, `bytes`, or that of a collection.
-    var documentType: String {
-        isCollection ? redisName : self == .text ? "text" : self == .json ? "json" : "bytes"
     }
 }

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
+import GrepvineReports
 
 /// A write or an edit. It fetches the key's prefix rule, reads the document if the new one depends
 /// on it, and then writes on the condition that the version is unchanged (rule C1). An edit that
@@ -44,7 +45,7 @@ struct MCPWrite: MCPToolRun {
             throw .badArgument("if_absent and version are mutually exclusive")
         }
         requestedType = [GrepvineContentType.text, .json, .bytes].first {
-            $0.documentType == arguments.text("content_type")
+            $0.recordName == arguments.text("content_type")
         }
         guard let ttl = arguments.text("ttl") else { return }
         lifetime = PrefixRule.Lifetime(ttl)
