@@ -27,8 +27,7 @@ package final class CommandDefinition: Sendable {
     package enum Route: Hashable, Sendable {
         /// An ordinary read, whose reply is this property of the record.
         case value, length, existence, type
-        case ttl(milliseconds: Bool)
-        case expiryTime(milliseconds: Bool)
+        case expiry(ExpiryFormat)
         /// An ordinary write, unless an option needs the old value.
         case set
         case setWithTTL(milliseconds: Bool)

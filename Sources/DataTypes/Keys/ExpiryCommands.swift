@@ -32,6 +32,19 @@ package enum ExpiryArgument {
     }
 }
 
+/// The form in which TTL or one of its variants returns the expiry of a key.
+package enum ExpiryFormat: Sendable {
+    case ttl, pttl, expireTime, pexpireTime
+
+    /// Returns the reply for a key that exists, which is −1 if it has no expiry.
+    package func number(for expiry: GrepvineTime?, at now: GrepvineTime) -> Int64 {
+        guard let expiry else { return -1 }
+        let origin = self == .ttl || self == .pttl ? now : GrepvineTime(milliseconds: 0)
+        let time = max(0, (expiry - origin).wholeMilliseconds)
+        return self == .ttl || self == .expireTime ? time.roundedToSeconds : time
+    }
+}
+
 extension AtomicCommand {
     /// The commands that read or change the expiry of a key.
     static let expiryCommands: [CommandDefinition] = [
@@ -48,36 +61,24 @@ extension AtomicCommand {
             value?.expiry = nil
             return .flag(true)
         },
-        readExpiry("ttl", "Returns a key's time to live in seconds.", .ttl(milliseconds: false)),
+        readExpiry("ttl", .ttl, "Returns a key's time to live in seconds."),
+        readExpiry("pttl", .pttl, "Returns a key's time to live in milliseconds."),
+        readExpiry("expiretime", .expireTime, "Returns a key's expiry as a Unix time in seconds."),
         readExpiry(
-            "pttl", "Returns a key's time to live in milliseconds.", .ttl(milliseconds: true)),
-        readExpiry(
-            "expiretime", "Returns a key's expiry as a Unix time in seconds.",
-            .expiryTime(milliseconds: false)),
-        readExpiry(
-            "pexpiretime", "Returns a key's expiry as a Unix time in milliseconds.",
-            .expiryTime(milliseconds: true)),
+            "pexpiretime", .pexpireTime, "Returns a key's expiry as a Unix time in milliseconds."),
         .writes(
             "getex", -2, "string",
             "Returns the string value of a key and optionally sets or removes its expiry.",
             traits: [.fast, .removes, .returnsValue, .readsBack], getAndExpire),
     ]
 
-    /// Defines TTL or one of its variants, which reply −2 if the key does not exist, and −1 if it
-    /// has no expiry.
-    private static func readExpiry(
-        _ name: String, _ summary: String, _ route: CommandDefinition.Route
-    ) -> CommandDefinition {
-        let isAbsolute = if case .expiryTime = route { true } else { false }
-        let isInSeconds =
-            route == .ttl(milliseconds: false) || route == .expiryTime(milliseconds: false)
-        return .reads(name, 2, "generic", summary, traits: .fast, route: route) {
+    /// Defines TTL or one of its variants, which reply −2 if the key does not exist.
+    private static func readExpiry(_ name: String, _ format: ExpiryFormat, _ summary: String)
+        -> CommandDefinition
+    {
+        .reads(name, 2, "generic", summary, traits: .fast, route: .expiry(format)) {
             (value, _, context) throws(CommandFailure) in
-            guard let value else { return .integer(-2) }
-            guard let expiry = value.expiry else { return .integer(-1) }
-            let origin = isAbsolute ? GrepvineTime(milliseconds: 0) : context.now
-            let time = max(0, (expiry - origin).wholeMilliseconds)
-            return .integer(isInSeconds ? time.roundedToSeconds : time)
+            .integer(value.map { format.number(for: $0.expiry, at: context.now) } ?? -2)
         }
     }
 
@@ -132,5 +133,5 @@ extension AtomicCommand {
 
 extension Int64 {
     /// A non-negative number of milliseconds, rounded to the nearest second without overflow.
-    package var roundedToSeconds: Int64 { self / 1000 + self % 1000 / 500 }
+    var roundedToSeconds: Int64 { self / 1000 + self % 1000 / 500 }
 }

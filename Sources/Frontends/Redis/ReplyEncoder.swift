@@ -244,15 +244,8 @@ extension ReplyEncoder {
         case .length where value?.contentType.isCollection != true:
             output.appendInteger(value?.bytes.count ?? 0)
         case .type: output.appendSimpleString(value?.contentType.redisName ?? "none")
-        case .ttl(let milliseconds):
-            appendExpiry(of: value, to: &output) { expiry in
-                let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
-                return milliseconds ? ttl : ttl.roundedToSeconds
-            }
-        case .expiryTime(let milliseconds):
-            appendExpiry(of: value, to: &output) {
-                milliseconds ? $0.milliseconds : $0.milliseconds.roundedToSeconds
-            }
+        case .expiry(let form):
+            output.appendInteger(value.map { form.number(for: $0.keyExpiry, at: now.wall) } ?? -2)
         default: Self.appendString(value, version, to: &output)
         }
     }
@@ -298,12 +291,5 @@ extension ReplyEncoder {
             output.appendBulk(UnsafeRawBufferPointer(rebasing: bytes[$0]))
         }
         return true
-    }
-
-    private func appendExpiry(
-        of value: FetchedValue?, to output: inout IOBuffer, as number: (GrepvineTime) -> Int64
-    ) {
-        guard let value else { return output.appendInteger(-2) }
-        output.appendInteger(value.keyExpiry.map(number) ?? -1)
     }
 }

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineReplication
 import GrepvineStorage
@@ -390,8 +391,7 @@ enum ReplyFormat {
     case values
     case length
     case type
-    case ttl(milliseconds: Bool)
-    case expiryTime(milliseconds: Bool)
+    case expiry(ExpiryFormat)
     /// The result of evaluating a read-only command on the fetched value.
     indirect case readCommand(AtomicCommand, of: GrepvineKey)
     /// A `CommandReply`, encoded as it is.

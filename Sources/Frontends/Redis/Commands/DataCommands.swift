@@ -19,8 +19,7 @@ enum DataCommands {
         case .length: reading(.length)
         case .existence: reading(.existingCount)
         case .type: reading(.type)
-        case .ttl(let milliseconds): reading(.ttl(milliseconds: milliseconds))
-        case .expiryTime(let milliseconds): reading(.expiryTime(milliseconds: milliseconds))
+        case .expiry(let format): reading(.expiry(format))
         case .set: StringCommands.set
         case .setWithTTL(let milliseconds): StringCommands.setWithTTL(inSeconds: !milliseconds)
         case .delete:
