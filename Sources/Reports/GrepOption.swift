@@ -106,10 +106,9 @@ package final class GrepOption: Sendable {
     }
 
     /// Returns the option with the given lower-case name.
-    package static func named(_ name: String) -> GrepOption? { table.first { $0.name == name } }
-
-    package static func unknown(_ name: String) -> GrepOptionError {
+    package static func named(_ name: String) throws(GrepOptionError) -> GrepOption {
+        if let option = table.first(where: { $0.name == name }) { return option }
         let names = table.map(\.name).joined(separator: ", ")
-        return GrepOptionError("unknown option '\(name)'; valid options are \(names)")
+        throw GrepOptionError("unknown option '\(name.prefix(64))'; valid options are \(names)")
     }
 }

@@ -49,7 +49,7 @@ struct FlagTests {
         let parsed = try GrepCommandOptions(
             values, arguments: arguments, console: ToolRun.console())
         var builder = try GrepRequestBuilder(pattern: Array("x".utf8))
-        try builder.set(try #require(GrepOption.named(name)), Array(value.utf8))
+        try builder.set(GrepOption.named(name), Array(value.utf8))
         #expect(parsed.query == builder.query)
         #expect(parsed.query != GrepQuery("x"))
     }

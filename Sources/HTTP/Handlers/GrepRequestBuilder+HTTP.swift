@@ -57,7 +57,7 @@ extension GrepRequestBuilder {
         }
         try self.init(pattern: (pattern?.string).map { Array($0.utf8) })
         for member in members where member.name != Self.pattern {
-            try set(try Self.option(member.name), member.value)
+            try set(GrepOption.named(member.name), member.value)
         }
         self = try validated()
     }
@@ -70,15 +70,8 @@ extension GrepRequestBuilder {
         try self.init(pattern: patterns.first?.value)
         for parameter in parameters where parameter != patterns.first {
             let name = String(decoding: parameter.name.prefix(64), as: UTF8.self)
-            try set(try Self.option(name), parameter.value)
+            try set(GrepOption.named(name), parameter.value)
         }
         self = try validated()
-    }
-
-    private static func option(_ name: String) throws(GrepOptionError) -> GrepOption {
-        guard let option = GrepOption.named(name) else {
-            throw GrepOption.unknown(String(name.prefix(64)))
-        }
-        return option
     }
 }

@@ -180,7 +180,7 @@ extension GrepRequestBuilder {
         while index < arguments.count {
             let name = String(decoding: arguments[index].prefix(32), as: UTF8.self)
                 .lowercasedKeyword
-            guard let option = GrepOption.named(name) else { throw GrepOption.unknown(name) }
+            let option = try GrepOption.named(name)
             index += 1
             guard index + option.argumentCount <= arguments.count else {
                 let values = option.argumentCount == 1 ? "a value" : "a key and a version"
