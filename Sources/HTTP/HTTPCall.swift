@@ -199,8 +199,7 @@ extension HTTPCall {
         _ status: Int, headers: [HTTPHeader] = [], _ output: inout IOBuffer,
         json members: (inout JSONWriter) -> Void
     ) {
-        var bytes: [UInt8] = []
-        JSONWriter.appendLine(to: &bytes, members)
+        let bytes = JSONWriter.record(members)
         respond(status, headers: [.contentType("application/json")] + headers, body: bytes, &output)
     }
 

@@ -83,8 +83,7 @@ struct HTTPProblem: Error, Equatable {
 
     /// Returns the JSON body of the response, terminated by a newline.
     func document(requestID: String) -> [UInt8] {
-        var bytes: [UInt8] = []
-        JSONWriter.appendLine(to: &bytes) { json in
+        JSONWriter.record { json in
             json.member("type", "about:blank")
             json.member("title", HTTPReasonPhrase.phrase(status))
             json.member("status", status)
@@ -96,6 +95,5 @@ struct HTTPProblem: Error, Equatable {
             }
             json.member("request_id", requestID)
         }
-        return bytes
     }
 }

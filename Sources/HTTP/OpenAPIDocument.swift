@@ -49,9 +49,7 @@ struct OpenAPIDocument: HTTPHandler {
                 "securitySchemes": .object(definitions),
             ]),
         ])
-        var bytes: [UInt8] = []
-        JSONWriter.append(to: &bytes) { $0.value(json: document) }
-        return bytes + [UInt8(ascii: "\n")]
+        return Array((JSONWriter.text { $0.value(json: document) } + "\n").utf8)
     }
 
     private static let problem = OpenAPISchema.object([

@@ -54,14 +54,19 @@ package struct JSONWriter {
         output.append(UInt8(ascii: "\n"))
     }
 
+    /// Returns the bytes of an object and a line feed.
+    package static func record(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
+        var bytes: [UInt8] = []
+        appendLine(to: &bytes, members)
+        return bytes
+    }
+
     /// Returns a record of JSON Lines whose first member is `type`.
     package static func record(_ type: String, _ members: (inout JSONWriter) -> Void) -> [UInt8] {
-        var bytes: [UInt8] = []
-        appendLine(to: &bytes) { json in
+        record { json in
             json.member("type", type)
             members(&json)
         }
-        return bytes
     }
 
     /// Returns one JSON object with the given members, followed by a line feed.

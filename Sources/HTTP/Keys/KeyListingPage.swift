@@ -71,8 +71,7 @@ struct KeyListingPage {
 
     /// Returns the body of the response.
     func document(isLast: Bool) -> [UInt8] {
-        var body: [UInt8] = []
-        JSONWriter.appendLine(to: &body) { json in
+        JSONWriter.record { json in
             json.objects("keys", of: keys) { json, entry in
                 json.member("key", orBase64: "key_bytes", entry.key.bytes)
                 json.member("version", entry.version.description)
@@ -82,6 +81,5 @@ struct KeyListingPage {
             }
             json.member("cursor", isLast ? nil : position?.cursor)
         }
-        return body
     }
 }

@@ -35,8 +35,8 @@ extension Invocation {
 extension StoredEntry {
     fileprivate func row(_ key: GrepvineKey, _ isJSON: Bool) -> [UInt8] {
         let ttl: Duration? = StoredValue(self).expiry.map { max(.zero, $0 - SystemClock.wall()) }
-        var bytes: [UInt8] = []
         guard isJSON else {
+            var bytes: [UInt8] = []
             let lifetime = ttl.map { "\(($0.wholeMilliseconds + 999) / 1000)s" } ?? "never"
             for field in [contentType.recordName, "\(value.count)", lifetime] {
                 bytes += (field + String(repeating: " ", count: max(1, 10 - field.count))).utf8
@@ -44,12 +44,11 @@ extension StoredEntry {
             ChangePrinter.appendEscaped(key.bytes, to: &bytes)
             return bytes + [.lineFeed]
         }
-        JSONWriter.appendLine(to: &bytes) { json in
+        return JSONWriter.record { json in
             json.member("key", orBase64: "key_bytes", key.bytes)
             json.member("type", contentType.recordName)
             json.member("bytes", value.count)
             json.member("ttl_ms", ttl?.wholeMilliseconds)
         }
-        return bytes
     }
 }

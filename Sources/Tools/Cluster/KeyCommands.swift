@@ -142,8 +142,7 @@ enum EntryFormatter {
     static func json(_ entry: StoredEntry, of key: GrepvineKey, encodings: GrepEncodings = [])
         -> [UInt8]
     {
-        var bytes: [UInt8] = []
-        JSONWriter.appendLine(to: &bytes) { json in
+        JSONWriter.record { json in
             json.member("key", data: key.bytes)
             json.member("value", data: entry.value)
             json.member(
@@ -153,7 +152,6 @@ enum EntryFormatter {
             json.member("may_be_stale", entry.mayBeStale)
             if !encodings.isEmpty { json.member("encodings", encodings.names) }
         }
-        return bytes
     }
 
     /// Formats a duration in seconds with exactly three decimals, the precision of expiry times.
