@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-import GrepvineJSON
+package import GrepvineJSON
 package import GrepvineTransport
 
 /// Encodes grep hits as JSON Lines. Keys and lines that are not valid UTF-8 are written in Base64,
@@ -51,9 +51,6 @@ package struct GrepJSONLinesEncoder {
         documents += hits.count
         matchingLines &+= hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines }
     }
-
-    /// True if the current batch is the last one.
-    package var hasSummary: Bool { summary != nil }
 
     package var hasMore: Bool { nextHit < hits.count || (summary != nil && !isFinished) }
 
@@ -184,9 +181,7 @@ package struct GrepJSONLinesEncoder {
         isFinished = true
         let bytes = JSONWriter.record("summary") { json in
             json.member("complete", summary.isComplete)
-            json.array("missing") { json in
-                for partition in summary.missing { json.value(Int(partition.number)) }
-            }
+            json.member("missing", encoding: summary.missing)
             json.member("reasons", summary.reasonNames)
             json.member("deadline_passed", summary.deadlinePassed)
             json.member("limit_reached", summary.limitReached)
@@ -195,12 +190,7 @@ package struct GrepJSONLinesEncoder {
             json.member("lines", matchingLines)
             json.member("documents_searched", summary.documentsSearched)
             json.member("bytes_searched", summary.bytesSearched)
-            json.member("unreadable_values", summary.unreadableValues)
-            json.member("untested_values", summary.untestedValues)
-            if summary.unrecognizedValues > 0 {
-                json.member("unrecognized_values", summary.unrecognizedValues)
-            }
-            if summary.untimedValues > 0 { json.member("untimed_values", summary.untimedValues) }
+            summary.writeSkippedValues(to: &json)
             if grouping != nil { json.member("ungrouped", summary.ungrouped) }
             json.member("elapsed_ms", elapsed.wholeMilliseconds)
         }
@@ -213,5 +203,15 @@ package struct GrepJSONLinesEncoder {
             json.member("code", failure.code.rawValue)
             json.member("detail", failure.message)
         }
+    }
+}
+
+extension GrepSummary {
+    /// Writes the numbers of the values that the search could not judge.
+    package func writeSkippedValues(to json: inout JSONWriter) {
+        json.member("unreadable_values", unreadableValues)
+        json.member("untested_values", untestedValues)
+        if unrecognizedValues > 0 { json.member("unrecognized_values", unrecognizedValues) }
+        if untimedValues > 0 { json.member("untimed_values", untimedValues) }
     }
 }

@@ -47,7 +47,7 @@ struct HTTPGrepHandler: HTTPHandler {
                 call.beginStream(200, headers: [.contentType(Self.contentType)], &output)
             }
             if call.request.isHead {
-                if !encoder.hasSummary { call.submit(.grepCancel(stream: batch.stream)) }
+                if batch.summary == nil { call.submit(.grepCancel(stream: batch.stream)) }
                 return call.endStream(&output)
             }
             stream = batch.stream

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineJSON
+import GrepvineReports
 
 /// Encodes hits in ripgrep's JSON Lines format: `begin`, `match`, `context` and `end` records for
 /// each document, then a `summary`. Additional members give the version and encodings of a
@@ -55,14 +56,7 @@ struct RipgrepJSONEncoder {
                     json.member("searches", summary.documentsSearched)
                     json.member("searches_with_match", found.documents)
                 }
-                json.member("unreadable_values", summary.unreadableValues)
-                json.member("untested_values", summary.untestedValues)
-                if summary.unrecognizedValues > 0 {
-                    json.member("unrecognized_values", summary.unrecognizedValues)
-                }
-                if summary.untimedValues > 0 {
-                    json.member("untimed_values", summary.untimedValues)
-                }
+                summary.writeSkippedValues(to: &json)
             }
             json.member("type", "summary")
         }
