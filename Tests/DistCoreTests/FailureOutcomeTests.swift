@@ -1,5 +1,6 @@
-import GrepvineDistCore
 import Testing
+
+@testable import GrepvineDistCore
 
 @Suite("The cause and outcome of a failure")
 struct FailureOutcomeTests {

@@ -18,24 +18,14 @@ package struct QuorumFailure: Hashable, Sendable {
     /// before retrying (rule P4).
     package var epoch: UInt64?
     /// The replicas in `missing` that were reachable but out of memory or disk space.
-    package var outOfSpace: [NodeID]
+    package var outOfSpace: [NodeID] = []
 
-    package init(
-        code: GrepvineError.Code, level: GrepvineConsistency, reached: Int, needed: Int,
-        owners: Int,
-        missing: [NodeID], isDefinite: Bool, version: GrepvineVersion? = nil, epoch: UInt64? = nil,
-        outOfSpace: [NodeID] = []
-    ) {
-        self.outOfSpace = outOfSpace
-        self.code = code
-        self.level = level
-        self.reached = reached
-        self.needed = needed
-        self.owners = owners
-        self.missing = missing
-        self.isDefinite = isDefinite
-        self.version = version
-        self.epoch = epoch
+    /// The failure of a request that is not sent, because too many others are pending.
+    package static func tooManyPending(_ owners: [NodeID], _ level: GrepvineConsistency) -> Self {
+        QuorumFailure(
+            code: .overloaded, level: level, reached: 0,
+            needed: level.repliesNeeded(of: owners.count), owners: owners.count, missing: [],
+            isDefinite: true)
     }
 
     /// Returns a failure if too few replicas are live for `level`, otherwise nil. The coordinator

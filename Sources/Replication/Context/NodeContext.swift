@@ -472,13 +472,6 @@ extension NodeContext {
         }
     }
 
-    func tooManyPending(_ owners: [NodeID], _ level: GrepvineConsistency) -> QuorumFailure {
-        QuorumFailure(
-            code: .overloaded, level: level, reached: 0,
-            needed: level.repliesNeeded(of: owners.count),
-            owners: owners.count, missing: [], isDefinite: true)
-    }
-
     /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could
     /// reject timestamps from a clock that is unconfirmed or skewed, so such a node leaves writes
     /// to the other members.

@@ -81,7 +81,7 @@ package struct ReadPath: ~Copyable {
         else {
             context.metrics.overloaded += 1
             return finish(
-                read, with: .failed(context.tooManyPending(owners, level)), context, replica)
+                read, with: .failed(.tooManyPending(owners, level)), context, replica)
         }
         let id = context.nextID()
         let requests = read.coordinator.start()

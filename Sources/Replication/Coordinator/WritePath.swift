@@ -123,7 +123,7 @@ package struct WritePath: ~Copyable {
         context.readReports.send(beforeWriting: write.record.count, context)
         guard generalPath.hasCapacity(for: write.record.count, context.limits) else {
             context.metrics.overloaded += 1
-            return finish(write, with: .failed(context.tooManyPending(owners, level)), context)
+            return finish(write, with: .failed(.tooManyPending(owners, level)), context)
         }
         let id = context.nextID()
         generalPath.insert(write, id)

@@ -1,6 +1,6 @@
-import GrepvineDistCore
 import Testing
 
+@testable import GrepvineDistCore
 @testable import GrepvineReplication
 
 @Suite("Deltas in commit records")
