@@ -966,12 +966,7 @@ extension GrepvineServer {
 package struct EventLoopReport: Hashable, Sendable {
     /// The reason why the node cannot serve requests; nil if it can.
     package var notReadyReason: String?
-    package var isStopping: Bool
-
-    package init(notReadyReason: String? = nil, isStopping: Bool = false) {
-        self.notReadyReason = notReadyReason
-        self.isStopping = isStopping
-    }
+    package var isStopping = false
 }
 
 /// Startup warnings about likely configuration mistakes.

@@ -1,7 +1,7 @@
-import GrepvineServer
 import Testing
 
 @testable import GrepvineCLI
+@testable import GrepvineServer
 
 @Suite("Notifications for a service manager")
 struct ServiceStateTests {

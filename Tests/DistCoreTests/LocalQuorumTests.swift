@@ -1,6 +1,7 @@
-import GrepvineDistCore
 import TestSupport
 import Testing
+
+@testable import GrepvineDistCore
 
 @Suite("LOCAL_QUORUM")
 struct LocalQuorumTests {

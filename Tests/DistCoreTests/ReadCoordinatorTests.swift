@@ -1,5 +1,6 @@
-import GrepvineDistCore
 import Testing
+
+@testable import GrepvineDistCore
 
 @Suite("Read coordinator")
 struct ReadCoordinatorTests {

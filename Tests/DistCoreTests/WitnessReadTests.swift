@@ -1,5 +1,6 @@
-import GrepvineDistCore
 import Testing
+
+@testable import GrepvineDistCore
 
 @Suite("Reads of witnesses")
 struct WitnessReadTests {

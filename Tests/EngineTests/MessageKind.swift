@@ -1,8 +1,8 @@
-import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineDistCore
 @testable import GrepvineEngine
 @testable import GrepvineQueries
 @testable import GrepvineReplication

@@ -5,16 +5,10 @@
 /// removing a record is a subtraction. Different contents collide with probability 2⁻¹²⁸.
 package struct PartitionDigest: Hashable, Sendable {
     /// Number of records in the digest.
-    package private(set) var count: UInt64
+    package private(set) var count: UInt64 = 0
     /// The low and high halves of the sum of all fingerprints, modulo 2¹²⁸.
-    package private(set) var low: UInt64
-    package private(set) var high: UInt64
-
-    package init(count: UInt64 = 0, low: UInt64 = 0, high: UInt64 = 0) {
-        self.count = count
-        self.low = low
-        self.high = high
-    }
+    package private(set) var low: UInt64 = 0
+    package private(set) var high: UInt64 = 0
 
     package static let empty = PartitionDigest()
 

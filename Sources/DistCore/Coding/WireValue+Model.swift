@@ -46,7 +46,7 @@ extension Instant: WireStruct {
 }
 
 extension PartitionDigest: WireStruct {
-    package static let layout = WireLayout(Self.init, \.count, \.low, \.high)
+    package static let layout = WireLayout(Self.init(count:low:high:), \.count, \.low, \.high)
 }
 
 extension DatabaseSet: WireValue {}

@@ -10,11 +10,6 @@ package struct ReadCoordinator: Sendable {
         package let wantsValue: Bool
         /// The timestamp up to which the replica must first evict the key (rule E4).
         package var evictionLimit: HybridTimestamp?
-
-        package init(owner: NodeID, wantsValue: Bool) {
-            self.owner = owner
-            self.wantsValue = wantsValue
-        }
     }
 
     /// The reason that a replica returned no result.

@@ -12,9 +12,7 @@ package struct StartupWait {
     /// The peers to which a connection attempt has failed.
     package var unreached: Set<NodeID> = []
 
-    package init(deadline: Instant, unreached: Set<NodeID> = []) {
-        (self.deadline, self.unreached) = (deadline, unreached)
-    }
+    package init(deadline: Instant) { self.deadline = deadline }
 
     /// Whether requests must still wait.
     package func holdsRequests(_ context: NodeContext) -> Bool {

@@ -174,7 +174,7 @@ struct ReconciliationTests {
             #expect(leaves.map(\.number) == [number])
         }
         #expect(!first.isShared(Partition(number: 3)) && first.isShared(Partition(number: 4)))
-        #expect(MerkleTree(salt: 1, of: []) { _ in PartitionDigest() }.isEmpty)
+        #expect(MerkleTree(salt: 1, of: []) { _ in PartitionDigest.empty }.isEmpty)
     }
 
     @Test(
