@@ -31,5 +31,5 @@ package struct PendingWorkCounts: Hashable, Sendable {
     package var searches = 0
     package var keyspaceQueries = 0
 
-    package init() {}
+    package static let zero = PendingWorkCounts()
 }

@@ -133,23 +133,15 @@ extension Node {
     }
 
     package var pendingWork: PendingWorkCounts {
-        var work = PendingWorkCounts()
-        work.writes = writes.count
-        work.writeBytes = writes.generalPath.bytes + writes.fastPath.bytes
-        work.hints = handoff.count
-        work.reads = reads.count
-        work.atomicCommands =
-            atomicCommands.count + replica.promises.count
-        work.pulls = recovery.pendingCount + replica.moves.dropCount
-        work.soughtValues = restorer.pendingCount
-        work.exchanges = antiEntropy.inProgressCount
-        work.dirtyPartitions = antiEntropy.dirtyCount
-        work.tombstoneGCRounds = tombstoneGC.inProgressCount
-        work.grepStreams = greps.streams.count
-        work.changeStreams = feeds.count
-        work.journalSubscriptions = journalService.subscriptions.count
-        work.searches = greps.localSearches.count
-        work.keyspaceQueries = keyspaceQueries.pendingCount
-        return work
+        PendingWorkCounts(
+            writes: writes.count, writeBytes: writes.generalPath.bytes + writes.fastPath.bytes,
+            hints: handoff.count, reads: reads.count,
+            atomicCommands: atomicCommands.count + replica.promises.count,
+            pulls: recovery.pendingCount + replica.moves.dropCount,
+            soughtValues: restorer.pendingCount, exchanges: antiEntropy.inProgressCount,
+            dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
+            grepStreams: greps.streams.count, changeStreams: feeds.count,
+            journalSubscriptions: journalService.subscriptions.count,
+            searches: greps.localSearches.count, keyspaceQueries: keyspaceQueries.pendingCount)
     }
 }

@@ -114,7 +114,7 @@ extension Simulator {
         if statuses.count != members.count { return "sees \(statuses.count) members" }
         let tombstones = node.store.statistics.tombstones
         if tombstones > 0 { return "holds \(tombstones) tombstones" }
-        if node.pendingWork != PendingWorkCounts() { return "has pending \(node.pendingWork)" }
+        if node.pendingWork != .zero { return "has pending \(node.pendingWork)" }
         let full = node.peers.all.filter { !$0.outbox.isEmpty }
         return full.isEmpty ? nil : "has unsent frames for \(full[0].name)"
     }
