@@ -110,11 +110,3 @@ struct LazyReadCoordinator {
         }
     }
 }
-
-extension StoredEntry {
-    fileprivate init(_ record: Record, mayBeStale: Bool) {
-        self.init(
-            value: record.value, contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
-    }
-}

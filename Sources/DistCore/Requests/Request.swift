@@ -189,6 +189,12 @@ package struct StoredEntry: Hashable, Sendable {
         self.mayBeStale = mayBeStale
         self.stamp = stamp
     }
+
+    package init(_ record: Record, mayBeStale: Bool) {
+        self.init(
+            value: record.value, contentType: record.contentType, version: record.version,
+            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
+    }
 }
 
 /// The result of a write that reached its consistency level.

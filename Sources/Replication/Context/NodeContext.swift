@@ -406,9 +406,7 @@ extension NodeContext {
             return nil
         }
         metrics.reads.hits += 1
-        return StoredEntry(
-            value: record.value, contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
+        return StoredEntry(record, mayBeStale: mayBeStale)
     }
 
     /// Whether no effects or replies are waiting for the runtime.

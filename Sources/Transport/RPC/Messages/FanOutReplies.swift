@@ -55,10 +55,7 @@ extension ReadCoordinator {
     package func clientResponse(_ outcome: Outcome, of key: GrepvineKey) -> Response? {
         switch outcome {
         case .value(let record) where record.key == key:
-            .entry(
-                StoredEntry(
-                    value: record.value, contentType: record.contentType, version: record.version,
-                    expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp))
+            .entry(StoredEntry(record, mayBeStale: mayBeStale))
         // A batched version may hide a witness, whose eviction a node must complete (rule E4).
         case .evicted where hasFoundRecord: nil
         case .absent, .tombstone, .expired, .evicted: .entry(nil)
