@@ -61,12 +61,12 @@ struct ChangeMatchSchedulingTests {
         let keys = store(["needle\nneedle\nneedle"])
         let outcomes = fixture.run(fixture.task(keys, for: 0..<2))
         #expect(outcomes.map { $0.hits.first?.matchingLines } == [3, 3])
-        #expect(fixture.matcher.queryCount == 1 && fixture.matcher.searches == 1)
+        #expect(fixture.matcher.queries.count == 1 && fixture.matcher.searches == 1)
         fixture.matcher.submit(.unfollow(0))
         #expect(fixture.run(fixture.task(keys, for: 1..<2)).first?.hits.count == 1)
         fixture.matcher.submit(.unfollow(1))
         #expect(fixture.run(fixture.task(keys, for: 1..<2)).first?.hits.count == 0)
-        #expect(fixture.matcher.queryCount == 0)
+        #expect(fixture.matcher.queries.count == 0)
     }
 
     @Test("a query that does not compile fails only its own follower")

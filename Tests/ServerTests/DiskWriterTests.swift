@@ -109,7 +109,7 @@ struct DiskWriterTests {
                 disk.maintain(server.node, now: now)
                 return server.node.context.metrics.stateWrites == 2
             }
-            let syncs = server.node.context.metrics.stateSyncs
+            let syncs = disk.stateFile.syncs
             #expect(syncs == 4)
         }
     }

@@ -80,7 +80,7 @@ struct JobScenarioTests {
         #expect(scenario.nodes.contains(where: hasNeedle))
         try scenario.createJob(.compact([]))
         try scenario.wait("a node rewrites") {
-            simulator.machines[1].process?.node.jobs.bytesToCompact ?? 0 > 0
+            simulator.machines[1].process?.node.jobs.compaction?.work.remainingBytes ?? 0 > 0
         }
         simulator.crash(1)
         if !staysDown { simulator.start(1) }

@@ -15,7 +15,7 @@ package final class ChangeMatcher {
         let exchange: ([ChangeMatchReport]) -> Void
     }
 
-    private var queries = FollowedQuerySet()
+    private(set) var queries = FollowedQuerySet()
     private var commands: [ChangeMatchCommand] = []
     /// The waiting jobs by level, the next one first. Jobs of level 0 run at once and never wait.
     private var levels: [[ChangeMatchJob]] = ChangeMatcher.turns.map { _ in [] }
@@ -35,9 +35,6 @@ package final class ChangeMatcher {
 
     /// Whether `advance` has anything to do.
     package var hasWork: Bool { !commands.isEmpty || levels.contains { !$0.isEmpty } }
-
-    /// The number of distinct queries that are registered.
-    var queryCount: Int { queries.count }
 
     package func submit(_ command: ChangeMatchCommand) { commands.append(command) }
 

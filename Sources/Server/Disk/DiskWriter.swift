@@ -41,7 +41,7 @@ final class DiskWriter {
     private static let writebackDelay = Duration.seconds(28)
 
     let wal: WriteAheadLog
-    private let stateFile: StateFile
+    let stateFile: StateFile
     private let joinIDFile: JoinIDFile?
     private let backgroundThread: DiskThread
     private let commitThread: DiskThread
@@ -282,7 +282,6 @@ final class DiskWriter {
         case .stateWritten:
             settings.durable = settings.committing
             node.context.metrics.stateWrites = stateFile.writes
-            node.context.metrics.stateSyncs = stateFile.syncs
         case .keyringWritten(let failure):
             guard let reason = failure?.description else { return }
             events.append(.log(LogEvent(.error, "keyring-write-failed", ["reason": .text(reason)])))

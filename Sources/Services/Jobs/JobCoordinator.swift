@@ -899,7 +899,7 @@ extension JobCoordinator {
 /// This node's attempt at its part of a compaction job.
 struct CompactionAttempt {
     fileprivate let lease: JobLease
-    fileprivate var work: NodeCompaction
+    fileprivate(set) var work: NodeCompaction
     /// The distant future while a report is in flight.
     fileprivate var nextReport: Instant
     fileprivate var holdsLease = true
@@ -968,7 +968,4 @@ extension JobCoordinator {
             }
         }
     }
-
-    /// The live bytes that this node has yet to rewrite for a compaction job.
-    package var bytesToCompact: Int { compaction?.work.remainingBytes ?? 0 }
 }

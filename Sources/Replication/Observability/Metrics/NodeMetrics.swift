@@ -104,10 +104,8 @@ package struct NodeMetrics: Sendable {
     package var ingest = IngestMetrics()
     package var http = HTTPMetrics()
     package var mcp = MCPMetrics()
-    /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
-    /// of its directory.
+    /// Writes of the file that holds the node's identity and topology.
     package var stateWrites: UInt64 = 0
-    package var stateSyncs: UInt64 = 0
     /// Nil for a node without a data directory.
     package var disk: DiskMetrics?
     /// Cold values that were read from disk while a request waited.
