@@ -378,7 +378,9 @@ package struct Membership: Sendable {
                 remove(id)
             } else if !hasLeft {
                 if liveness == .suspect {
-                    declareDead(at: index, now: now)
+                    var update = table.peers[index].makeUpdate(withMetadata: false)
+                    update.state.liveness = .dead
+                    merge(update, at: index, now: now)
                 } else if liveness == .dead {
                     probeDead(at: index, now: now)
                 }
@@ -574,12 +576,6 @@ package struct Membership: Sendable {
     /// The number of alive members other than this node, each of which could still confirm a
     /// suspicion.
     private var otherAliveCount: Int { table.aliveCount - (localMember.liveness == .alive ? 1 : 0) }
-
-    private mutating func declareDead(at index: Int, now: Instant) {
-        var update = table.peers[index].makeUpdate(withMetadata: false)
-        update.state.liveness = .dead
-        merge(update, at: index, now: now)
-    }
 
     /// Probes a dead member. The ping carries the dead state, so a member that is running can
     /// refute it (rule S3).

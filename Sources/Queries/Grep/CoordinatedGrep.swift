@@ -230,7 +230,8 @@ package final class CoordinatedGrep {
                 hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
             } else {
                 hits.removeLast()
-                endPage()
+                summary.limitReached = true
+                isDone = true
             }
         }
         if let lastReported {
@@ -288,11 +289,6 @@ package final class CoordinatedGrep {
         matchingLines += query.output == .lines ? hit.totals.matchingLines : 1
         replyBytes += hit.size
         return line
-    }
-
-    private func endPage() {
-        summary.limitReached = true
-        isDone = true
     }
 
     /// The summary to send with the last batch.

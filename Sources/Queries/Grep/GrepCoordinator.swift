@@ -34,11 +34,6 @@ package struct GrepCoordinator {
 
     package init() {}
 
-    /// The streams in the order in which they were opened.
-    private var orderedStreams: [CoordinatedGrep] {
-        streams.values.sorted { $0.id.number < $1.id.number }
-    }
-
     /// Finds the local search for a coordinator's request. At most one exists, because duplicate
     /// open requests are ignored.
     func localSearchID(of peer: NodeID, request: UInt64) -> LocalSearchID? {
@@ -279,9 +274,8 @@ extension GrepCoordinator {
     package mutating func sessionClosed(
         _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for stream in orderedStreams where stream.session == session {
-            closeStream(stream.id, context)
-        }
+        let ids = streams.values.filter { $0.session == session }.map(\.id)
+        for id in ids.sorted(by: { $0.number < $1.number }) { closeStream(id, context) }
     }
 }
 

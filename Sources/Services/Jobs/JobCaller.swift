@@ -20,7 +20,10 @@ struct JobCaller {
 
     var isAdministrator: Bool { permissions.denial(of: Operation(.allJobs)) == nil }
 
-    func maySee(_ job: Job) -> Bool { isAdministrator || owner.isSameAccount(as: job.owner) }
+    func maySee(_ job: Job) -> Bool {
+        isAdministrator
+            || (owner.name == job.owner.name && owner.generation == job.owner.generation)
+    }
 
     /// Returns the owner of a new job, with the keys that the job may reach.
     func owner(of specification: JobSpecification) throws(GrepvineError) -> JobOwner {

@@ -195,8 +195,4 @@ package struct JobOwner: Hashable, Sendable {
         (self.name, self.generation, self.epoch) = (name, generation, epoch)
         (self.searchScope, self.writeScope) = (searchScope, writeScope)
     }
-
-    package func isSameAccount(as other: JobOwner) -> Bool {
-        name == other.name && generation == other.generation
-    }
 }

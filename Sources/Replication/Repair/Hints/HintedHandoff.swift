@@ -18,9 +18,6 @@ package struct HintedHandoff {
 
     package var count: Int { targets.values.reduce(0) { $0 + $1.count } }
 
-    /// The owners that have queued or in-flight hints, sorted by ID.
-    var ownersWithHints: [NodeID] { targets.filter { $0.value.count > 0 }.keys.sorted() }
-
     func isEmpty(for owner: NodeID) -> Bool { targets[owner].map { $0.count == 0 } ?? true }
 
     /// All owners that have ever missed a write, sorted by ID.
@@ -254,7 +251,7 @@ extension HintedHandoff {
             reportDropped(owner, context)
             notifyBehind(owner, context)
         }
-        for owner in ownersWithHints {
+        for owner in targets.filter({ $0.value.count > 0 }).keys.sorted() {
             let evictedAge = context.now.wall - replica.store.evictedUpTo.wall
             let oldest = context.now.instant - min(evictedAge, context.configuration.hints.maxAge)
             let linkTime = context.linkTime(of: owner)

@@ -156,7 +156,8 @@ extension TombstoneGC {
         }
         let others =
             context.topology?.members.map(\.id).filter {
-                $0 != context.id && isAlive($0, context) && !excluded.contains($0)
+                $0 != context.id && context.gossip.member($0)?.liveness.isLive == true
+                    && !excluded.contains($0)
             } ?? []
         guard others.allSatisfy({ context.isReachable($0) }) else { return }
         let request = context.nextID()
@@ -167,11 +168,6 @@ extension TombstoneGC {
             _ = context.send(.watermark, request, to: other)
         }
         advancePoll(context, replica)
-    }
-
-    private func isAlive(_ member: NodeID, _ context: NodeContext) -> Bool {
-        let liveness = context.gossip.member(member)?.liveness
-        return liveness == .alive || liveness == .suspect
     }
 
     package mutating func handleWatermarkReply(
