@@ -129,19 +129,16 @@ package enum RedisGlob {
     private static func matchToken(_ pattern: ArraySlice<UInt8>, _ p: Int, _ byte: UInt8) -> Int? {
         switch pattern[p] {
         case UInt8(ascii: "?"): return p + 1
-        case UInt8(ascii: "["): return matchClass(pattern, p + 1, byte)
+        case UInt8(ascii: "["):
+            var found = false
+            let (end, negated) = parseClass(pattern, p + 1) {
+                if $0.contains(byte) { found = true }
+            }
+            return found != negated ? end : nil
         case UInt8(ascii: "\\") where p + 1 < pattern.endIndex:
             return pattern[p + 1] == byte ? p + 2 : nil
         default: return pattern[p] == byte ? p + 1 : nil
         }
-    }
-
-    private static func matchClass(_ pattern: ArraySlice<UInt8>, _ start: Int, _ byte: UInt8)
-        -> Int?
-    {
-        var found = false
-        let (end, negated) = parseClass(pattern, start) { if $0.contains(byte) { found = true } }
-        return found != negated ? end : nil
     }
 
     /// Visits the ranges of the class whose contents begin at `start`.

@@ -354,7 +354,9 @@ package struct RPCSession {
                 isThrottled = true
                 return
             }
-            trackValueSize(size, for: header.requestID)
+            if size >= Self.minTrackedValueSize {
+                valueBytes += size - (valueSizes.updateValue(size, forKey: header.requestID) ?? 0)
+            }
         }
         hasTurn = false
         pendingRequests += 1
@@ -401,11 +403,6 @@ package struct RPCSession {
             return node.handle(.request(request, id, deadline: deadline), at: node.now)
         }
         commands.start(id, by: authorization.caller, deadline: deadline, node: node)
-    }
-
-    private mutating func trackValueSize(_ size: Int, for number: UInt64) {
-        guard size >= Self.minTrackedValueSize else { return }
-        valueBytes += size - (valueSizes.updateValue(size, forKey: number) ?? 0)
     }
 
     /// Writes the response to request `number` and releases what the request held.

@@ -63,7 +63,7 @@ final class SearchThread: @unchecked Sendable {
             (try? poller.add(commands.wakeup.descriptor, token: 0, interest: .read)) != nil
         else { return }
         var batch: [Command] = []
-        while !mustStop {
+        while !lock.withLock({ isStopping }) {
             _ = try? poller.wait(timeout: scheduler.hasWork ? .zero : .seconds(1))
             commands.wakeup.clear()
             // Fetch the cancellations before the queued commands. Otherwise a cancellation could be
@@ -90,8 +90,6 @@ final class SearchThread: @unchecked Sendable {
     /// Returns the current time. Searches call this frequently, so it is also where the thread
     /// yields the CPU.
     private func clock() -> Instant { timer.yieldIfDue() }
-
-    private var mustStop: Bool { lock.withLock { isStopping } }
 
     private func isCancelled(_ id: UInt64) -> Bool {
         lock.withLock { isStopping || cancelledIDs.contains(id) }

@@ -41,7 +41,9 @@ package enum ShutdownSignals {
             pthread_sigmask(SIG_UNBLOCK, &signals, nil)
             var isStopping = false
             while true {
-                let number = readSignal(readEnd)
+                var byte: UInt8 = 0
+                while read(readEnd, &byte, 1) != 1 {}
+                let number = Int32(byte)
                 if number == SIGHUP, !stopsOnHangUp {
                     reload?()
                 } else if isStopping {
@@ -52,12 +54,6 @@ package enum ShutdownSignals {
                 }
             }
         }
-    }
-
-    private static func readSignal(_ readEnd: Int32) -> Int32 {
-        var byte: UInt8 = 0
-        while read(readEnd, &byte, 1) != 1 {}
-        return Int32(byte)
     }
 
     /// Whether SIGHUP is currently ignored, as it is under `nohup`.
