@@ -2,7 +2,6 @@ package import GrepvineDistCore
 
 /// Jobs, for the command line.
 extension GrepvineClient {
-    /// Sends a request about jobs to any node.
     package func jobs(_ request: JobRequest) async throws(GrepvineError) -> JobReport {
         try await send(.job(request)) { if case .job(let report) = $0 { report } else { nil } }
     }

@@ -159,7 +159,6 @@ extension GrepvineClient {
         return makeCall(typedRequest, to: .owner(Partition(of: key)), timeout: timeout)
     }
 
-    /// Submits a call and returns its result.
     @inline(__always)
     func perform<Output>(_ typedCall: TypedCall<Output>) async throws -> Output {
         try Task.checkCancellation()
@@ -168,7 +167,6 @@ extension GrepvineClient {
         return try typedCall.takeOutput()
     }
 
-    /// Sends a request and waits for its reply.
     func reply(
         to request: Request, from target: PendingCall.Target, timeout: Duration?,
         failsFast: Bool = false

@@ -93,7 +93,6 @@ public struct GrepvineClientConfiguration: Sendable {
     /// Whether a slow read is also sent to one more owner (rule R3). Tests that count requests
     /// disable it.
     package var hedgesReads = true
-    /// The node that the client reaches without a socket, if any.
     package var inProcessNode: (any InProcessNode)?
 
     /// Creates the encoder for `Codable` values, once per value. The default sorts object keys, does

@@ -53,7 +53,6 @@ extension GrepvineError {
         do { return try await calls() } catch { throw GrepvineError(callError: error) }
     }
 
-    /// Converts the error reply of a command.
     init(reply text: String, _ code: CommandReply.ErrorCode, isDefinite: Bool) {
         switch code {
         case .wrongType: self.init(.wrongType, text, isDefinite: isDefinite)

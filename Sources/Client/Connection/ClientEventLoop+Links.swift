@@ -587,7 +587,6 @@ extension GrepvineError {
 /// A node in the client's own process, which the client reaches without a socket
 /// (docs/design/client.md).
 package protocol InProcessNode: Sendable {
-    /// Returns whether the node has this address.
     func isAt(_ address: GrepvineAddress) -> Bool
 
     /// Opens a connection, on which the usual handshake follows. `certificateName` is the common

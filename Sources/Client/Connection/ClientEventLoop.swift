@@ -89,7 +89,6 @@ final class ClientEventLoop: @unchecked Sendable {
     @safe var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
     @safe var hedgeBudget = HedgeBudget()
-    /// The calls waiting for the topology refresh.
     var topologyWaiters: [PendingCall] = []
 
     init(

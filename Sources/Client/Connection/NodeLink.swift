@@ -75,7 +75,6 @@ final class NodeLink {
     /// The IDs of the requests that open a grep or a feed and whose caller is gone. Each stream is
     /// cancelled when its first batch arrives.
     var abandonedOpens: Set<UInt64> = []
-    /// The grep streams that are open on this connection.
     var openGreps: Set<UInt64> = []
     /// The near cache's requests; nil until a tracked read is sent on this connection.
     var tracking: LinkTracking?

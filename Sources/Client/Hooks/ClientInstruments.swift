@@ -25,7 +25,6 @@ final class ClientInstruments: Sendable {
     private static let maxFieldLength = 256
 
     let configuration: GrepvineClientConfiguration
-    /// The attributes that every span has.
     let spanAttributes: [String: GrepvineSpanAttribute]
     /// The number of connections that have completed their handshake and are open.
     let connections = Atomic(0)

@@ -60,7 +60,6 @@ final class ObservedOperation: Sendable {
 }
 
 extension PendingCall {
-    /// The trace context for the call's frames.
     var trace: TraceContext { operation?.trace ?? .none }
 
     /// Whether the call needs frames of its own, because a batch frame has only one trace context.

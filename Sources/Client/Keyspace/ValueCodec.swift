@@ -14,7 +14,6 @@ struct ValueCodec<Value: Sendable>: Sendable {
     let encode: @Sendable (Value) throws(GrepvineError) -> [UInt8]
     let decode: @Sendable ([UInt8], _ key: GrepvineKey) throws(GrepvineError) -> Value
 
-    /// Decodes the value of a key.
     func value(of entry: StoredEntry, at key: GrepvineKey) throws(GrepvineError) -> Value {
         guard isRaw || !entry.contentType.isCollection else { throw .collection(at: key) }
         return try decode(entry.value, key)

@@ -60,7 +60,6 @@ final class SharedNearCache: Sendable {
         }
     }
 
-    /// Runs `body` with the shard of a key locked.
     func withShard<Output>(of key: GrepvineKey, _ body: (inout NearCache) -> Output) -> Output {
         let shard = shards[shardIndex(of: key)]
         return shard.lock.withLock { body(&shard.cache) }

@@ -430,7 +430,6 @@ extension ClientEventLoop {
 }
 
 extension Request {
-    /// The consistency level that the request names, if any.
     var consistency: GrepvineConsistency? {
         switch self {
         case .get(_, let level, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),

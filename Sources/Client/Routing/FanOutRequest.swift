@@ -102,7 +102,6 @@ final class FanOutRequest {
         return nil
     }
 
-    /// Ends all pending requests.
     func endAllRequests() {
         for index in 0..<sentCount where isPending(index) { links[index].pendingFanOutCount -= 1 }
         pendingMask = 0

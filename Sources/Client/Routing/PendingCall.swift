@@ -151,7 +151,6 @@ import Synchronization
         }
     }
 
-    /// Removes and returns the reply of a complete call.
     func takeReply() -> Reply {
         guard let reply = result.take() else { preconditionFailure("the call has no reply") }
         return reply
@@ -214,7 +213,6 @@ extension PendingCall {
         return true
     }
 
-    /// Changes the consistency level of a read or write.
     func setLevel(_ level: GrepvineConsistency) {
         switch request {
         case .get(let key, _, let atLeast): request = .get(key, level, atLeast: atLeast)

@@ -20,7 +20,6 @@ struct TypedRequest<Output: Sendable>: Sendable {
         return value
     }
 
-    /// Creates a call for this request.
     @inline(__always)
     func call(to target: PendingCall.Target, timeout: Duration, at now: Instant)
         -> TypedCall<Output>
