@@ -33,7 +33,6 @@ extension Int64 {
 }
 
 extension [UInt8] {
-    /// Appends the decimal digits of a number.
     mutating func append(decimal number: UInt64) {
         var (low, rest) = (count, number)
         repeat {

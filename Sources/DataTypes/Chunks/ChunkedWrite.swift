@@ -78,7 +78,6 @@ package enum RootRecord {
     /// The maximum length of a chunk name, in bytes.
     private static let maxNameLength = 32
 
-    /// Returns the chunk names that a root record lists.
     package static func chunkNames(in text: [UInt8]) -> [[UInt8]] {
         guard text.first == CollectionTextCodec.tab else { return [] }
         return nameRanges(in: text, from: 0, to: text.count).map { Array(text[$0]) }

@@ -68,7 +68,6 @@ package struct CollectionTextLayout {
 
     package var indices: Range<Int> { parts.indices }
 
-    /// Returns the number of lines that a part contributes to the text.
     package func lineCount(ofPart index: Int) -> Int {
         switch parts[index] {
         case .inline(let text):

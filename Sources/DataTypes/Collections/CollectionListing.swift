@@ -15,7 +15,6 @@ package enum CollectionListing: Sendable {
         self = listing
     }
 
-    /// The type of the collection that the command lists.
     package var contentType: GrepvineContentType { self == .members ? .set : .hash }
 
     /// Returns the number of elements; nil if the text has to be decoded.

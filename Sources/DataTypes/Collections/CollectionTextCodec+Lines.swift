@@ -8,7 +8,6 @@ extension CollectionTextCodec {
     /// Returns the number of elements.
     static func count(_ lines: [UInt8]) -> Int { count(lineFeed, in: lines, lines.indices) }
 
-    /// Returns how often a byte occurs in a range of the text.
     static func count(_ byte: UInt8, in lines: [UInt8], _ range: Range<Int>) -> Int {
         precondition(range.lowerBound >= 0 && range.upperBound <= lines.count)
         return unsafe grepvine_count_byte(lines, range.lowerBound, range.upperBound, byte)
@@ -48,7 +47,6 @@ extension CollectionTextCodec {
         return start
     }
 
-    /// Returns the start of the line that contains an offset.
     static func start(ofLineAt offset: Int, in lines: [UInt8]) -> Int {
         var start = offset
         while start > 0, lines[start - 1] != lineFeed { start -= 1 }

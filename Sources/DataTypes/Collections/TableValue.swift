@@ -326,7 +326,6 @@ struct TableValue: Sendable {
         for member in replaced { try removeByScore(member) }
     }
 
-    /// Removes the members in a range of ranks.
     mutating func remove(ranks: Range<Int>) throws(CommandFailure) {
         guard !ranks.isEmpty else { return }
         var removed: [CollectionElement] = []

@@ -191,7 +191,6 @@ package final class CommandDefinition: Sendable {
 
     // MARK: - Lookup
 
-    /// This module's commands.
     private static let table = Array(
         [
             AtomicCommand.commands, AtomicCommand.hiddenCommands, TransactionContext.commands,
@@ -216,7 +215,6 @@ package final class CommandDefinition: Sendable {
         $0.traits.contains(.keyspaceEvent)
     }
 
-    /// Returns the name of the keyspace event for a write of a value of this type.
     package static func event(forWriteOf type: GrepvineContentType) -> String? {
         eventCommands.first { $0.collection == (type.isCollection ? type.unchunked : nil) }?.name
     }
@@ -226,7 +224,6 @@ extension ArgumentVector {
     /// The declaration of the command; nil if its name is unknown, or only the front end has it.
     package var definition: CommandDefinition? { .named(id) }
 
-    /// The positions of the keys among the arguments.
     package var keyPositions: [Int] { definition?.keys.all(in: count) { Array(self[$0]) } ?? [] }
 }
 

@@ -8,7 +8,6 @@ package struct CommandTraits: OptionSet, Sendable {
 
     /// The ACL category `fast`. All other commands are `slow`.
     package static let fast = Self(rawValue: 1 << 0)
-    /// The ACL category `dangerous`.
     package static let dangerous = Self(rawValue: 1 << 1)
     /// Every client may send the command, also before it has logged in.
     package static let noAuthentication = Self(rawValue: 1 << 2)
@@ -61,11 +60,9 @@ package struct CommandTraits: OptionSet, Sendable {
 
     /// The command runs immediately after MULTI instead of being queued for EXEC.
     package static let notQueued = Self(rawValue: 1 << 19)
-    /// The command is refused after MULTI.
     package static let noMulti = Self(rawValue: 1 << 20)
     /// The command runs those that were queued since MULTI.
     package static let runsQueue = Self(rawValue: 1 << 21)
-    /// The command is allowed for a RESP2 client in subscribed mode.
     package static let allowedWhileSubscribed = Self(rawValue: 1 << 22)
     /// The command can be CLIENT CACHING.
     package static let setsCaching = Self(rawValue: 1 << 23)

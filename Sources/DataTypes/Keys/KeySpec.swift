@@ -16,7 +16,6 @@ package struct KeySpec: Hashable, Sendable {
         self.movable = movable
     }
 
-    /// Returns the fixed key positions in a command with `count` arguments.
     package func fixed(in count: Int) -> StrideThrough<Int> {
         guard first > 0 else { return stride(from: 1, through: 0, by: 1) }
         return stride(

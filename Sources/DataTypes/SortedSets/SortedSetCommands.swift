@@ -5,7 +5,6 @@ struct ScoredMember: Equatable, Sendable {
     let member: [UInt8]
     var score: Double
 
-    /// The member as an element of the stored text.
     var element: CollectionElement {
         let integer = score > 0 && score < 1e15 ? Int64(exactly: score) : nil
         return CollectionElement(member, integer?.decimal ?? Array(score.shortestText.utf8))

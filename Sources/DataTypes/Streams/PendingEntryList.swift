@@ -5,7 +5,6 @@ struct PendingEntry: Equatable, Sendable {
     let consumer: [UInt8]
     /// The time of the last delivery, as a Unix time in milliseconds.
     let deliveryTime: Int64
-    /// The number of times that the entry was delivered.
     let deliveryCount: Int64
 
     init(_ id: StreamID, to consumer: [UInt8], at time: Int64, count: Int64 = 1) {
@@ -78,7 +77,6 @@ struct PendingEntryList: Equatable, Sendable {
         return (StreamID(startOf: first[...]), StreamID(startOf: last[start...]))
     }
 
-    /// Returns the pending entries that have one of the IDs.
     func entries(
         withIDs ids: [StreamID], _ loaded: inout LoadedChunks
     ) throws(CommandFailure) -> [StreamID: PendingEntry] {

@@ -1,7 +1,6 @@
 import GrepvineDistCore
 
 extension AtomicCommand {
-    /// The single-key commands on stream entries.
     static let streamCommands: [CommandDefinition] = [
         .writes(
             "xadd", -5, "stream", "Appends an entry to a stream and optionally trims the stream.",

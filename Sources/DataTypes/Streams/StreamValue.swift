@@ -117,7 +117,6 @@ struct StreamValue: Equatable, Sendable {
     var lastID = StreamID.lowest
     /// The number of entries that were trimmed or deleted.
     var removedCount: Int64 = 0
-    /// The highest ID deleted by XDEL.
     var maxDeletedID = StreamID.lowest
     var groups: [ConsumerGroup] = []
 
@@ -344,7 +343,6 @@ extension StreamValue {
         }
     }
 
-    /// Returns the offset of the first line whose ID is at least `id`.
     static func offset(notBelow id: StreamID, in lines: [UInt8]) -> Int {
         CollectionTextCodec.firstLine(in: lines) { StreamID(startOf: $0) < id }
     }

@@ -7,7 +7,6 @@ package struct TransactionContext: Sendable {
     /// from the beginning.
     package enum MissingInput: Hashable, Sendable {
         case keys([GrepvineKey])
-        /// The names of the selected keys.
         case listing(KeySelection)
     }
 
