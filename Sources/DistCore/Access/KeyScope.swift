@@ -58,7 +58,6 @@ package struct KeyScope: Hashable, Sendable {
         }
     }
 
-    /// Returns whether the scope has every key of these databases.
     package func covers(_ databases: DatabaseSet) -> Bool {
         let whole = entries.filter(\.pattern.matchesEverything).map(\.databases)
         return DatabaseSet(whole).isSuperset(of: databases)

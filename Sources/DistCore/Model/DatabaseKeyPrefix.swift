@@ -41,6 +41,5 @@ package enum DatabaseKeyPrefix {
         return (0, 0)
     }
 
-    /// Returns the number of the database that a key belongs to.
     package static func number(of key: [UInt8]) -> Int { key.withRawSpan { split($0).database } }
 }

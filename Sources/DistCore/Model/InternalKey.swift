@@ -4,7 +4,6 @@
 /// An internal key consists of the byte 0xFF, `grepvine`, a hash tag that selects the partition,
 /// and a suffix. A chunk's suffix is `c`, its name, `/` and the key of its collection.
 package enum InternalKey {
-    /// The bytes with which every internal key begins.
     package static let prefix = [0xff] + Array("grepvine".utf8)
     private static let chunkMarker = UInt8(ascii: "c")
     private static let systemMarker = UInt8(ascii: "s")

@@ -143,7 +143,6 @@ package struct Record: Hashable, Sendable {
         if let expiry { expiry <= time } else { false }
     }
 
-    /// Whether the record is a value that has not expired at `time`.
     package func isLive(at time: GrepvineTime) -> Bool { kind == .value && !isExpired(at: time) }
 }
 

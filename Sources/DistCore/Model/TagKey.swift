@@ -10,7 +10,6 @@ package enum TagKey {
     /// The time after which a tag expires, so that unused tags do not accumulate.
     package static let lifetime = Duration.seconds(30 * 86_400)
 
-    /// Returns the key of a tag.
     package static func named(_ name: String) -> GrepvineKey { GrepvineKey(prefix + name.utf8) }
 
     /// Whether `key` holds a tag.

@@ -32,7 +32,6 @@ package struct TailLatencyEstimator: Hashable, Sendable {
 /// cannot itself overload the replicas (rules R3, G2).
 package struct HedgeBudget: Hashable, Sendable {
     private static let readsPerHedge = 20
-    /// Maximum number of hedges in a burst.
     private static let burst = 10
 
     /// Available tokens. Each read adds one, and a hedge costs `readsPerHedge`.

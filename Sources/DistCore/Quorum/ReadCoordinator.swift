@@ -134,7 +134,6 @@ package struct ReadCoordinator: Sendable {
         return nextStep()
     }
 
-    /// Handles a replica's failure to return a result.
     package mutating func receive(_ failure: ReplicaFailure, from owner: NodeID) -> Step {
         if case .notOwner(let epoch) = failure { highestEpoch = max(epoch, highestEpoch ?? 0) }
         guard let index = owners.firstIndex(of: owner), replicas[index].awaits != .nothing
@@ -280,7 +279,6 @@ package struct ReadCoordinator: Sendable {
         replicas.reduce(.zero) { max($0, $1.reply?.version ?? .zero) }
     }
 
-    /// Whether any replica has reported a record.
     package var hasFoundRecord: Bool { replicas.contains { $0.reply?.isStoredRecord == true } }
 
     /// The replicas that count towards the level.
@@ -526,7 +524,6 @@ package struct ReadCoordinator: Sendable {
 }
 
 extension ReadCoordinator.ReplicaState {
-    /// Whether the replica failed or is recovering.
     var isUnusable: Bool { failure != nil || reply?.isRecovering ?? false }
 
     /// Whether the replica is a candidate for read repair: it lacks `version`, has not failed, and

@@ -155,7 +155,6 @@ package struct WriteCoordinator: Sendable {
     /// Whether the write to the local replica is still deferred.
     package var isLocalWriteDeferred: Bool { deferredLocalIndex != nil }
 
-    /// Records that the write was sent again to an owner.
     package mutating func recordRetransmission(to owner: NodeID) {
         wasRetransmitted = true
         if let index = owners.firstIndex(of: owner), replies[index] == .unreachable {

@@ -4,7 +4,6 @@ package struct CommandBuffer: Sendable {
     private var bytes: [UInt8] = []
     /// The positions of the command that is being written, and of its next offset.
     private var (start, nextOffset) = (0, 0)
-    /// The number of commands.
     package private(set) var count = 0
 
     package init(capacity: Int) { bytes.reserveCapacity(capacity) }
@@ -33,7 +32,6 @@ package struct CommandBuffer: Sendable {
         writeOffset()
     }
 
-    /// Appends the encoding of a command as one argument.
     mutating func append(nesting command: ArgumentVector) {
         let outer = (start, nextOffset, count)
         begin(count: command.count)

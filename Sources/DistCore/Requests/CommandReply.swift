@@ -1,6 +1,5 @@
 /// The reply to an atomic command, modelled on the RESP reply types.
 package enum CommandReply: Hashable, Sendable {
-    /// The simple string `OK`.
     case ok
     /// A simple string, such as the reply to TYPE.
     case status(String)

@@ -20,7 +20,6 @@ package struct NodeHealth: Hashable, Sendable, Codable {
     package var excessBytes = 0
     /// The node's counters. Only reports that were requested have them.
     package var activity: NodeActivity?
-    /// The node's memory usage by category.
     package var memoryUses: [MemoryUse] = []
     /// The bytes of live records in memory and spilled, as stored and without compression.
     package var storedBytes = 0

@@ -21,7 +21,6 @@ package struct PrefixStatistics: Hashable, Sendable, Validated {
     /// The sums over a group of keys. They saturate instead of overflowing.
     package struct Totals: Hashable, Sendable, Codable {
         package var keys: UInt64
-        /// The number of keys that have an expiry time.
         package var expiringKeys: UInt64
         /// The lengths of the keys and of their stored values.
         package var bytes: UInt64
@@ -49,10 +48,8 @@ package struct PrefixStatistics: Hashable, Sendable, Validated {
 
     package var isComplete: Bool { missingPartitions == 0 && reasons.isEmpty }
 
-    /// The totals over all content types.
     package var total: Totals { types.values.reduce(into: Totals()) { $0.add($1) } }
 
-    /// Adds the totals of other keys.
     package mutating func add(_ others: [GrepvineContentType: Totals]) {
         for (type, totals) in others { types[type, default: Totals()].add(totals) }
     }

@@ -41,7 +41,6 @@ package enum Request: Hashable, Sendable {
     /// Waits for the next batch of a stream of changes. The response comes when there are events,
     /// when the stream first catches up or its missing partitions change, or else after a second.
     case changesNext(stream: UInt64)
-    /// Closes a stream of changes.
     case changesCancel(stream: UInt64)
     /// Counts the keys with a prefix in the whole cluster.
     indirect case statistics(StatisticsQuery)
@@ -58,7 +57,6 @@ package enum Request: Hashable, Sendable {
     indirect case repair(RepairRequest)
     /// Shows or changes fault injection for the node's traffic with its peers.
     indirect case chaos(ChaosRequest)
-    /// Reports the node's health.
     case health
     /// Changes the cluster's members or settings. The response is the topology that starts the
     /// change.
@@ -172,7 +170,6 @@ package struct StoredEntry: Hashable, Sendable {
     package var stamp: UInt64
     /// The time at which the key expires, or nil if it does not expire.
     package var expiry: GrepvineTime?
-    /// The content type that the value was written with.
     package var contentType: GrepvineContentType
     /// Whether a newer version may exist, because the read used consistency level ONE on a key with
     /// several replicas.
@@ -287,7 +284,6 @@ package struct MemberStatus: Hashable, Sendable, Codable, Validated {
     /// How far the member's wall clock is ahead of cluster time (negative if behind), with
     /// microsecond resolution; nil if there is no recent reading.
     package var clockOffset: Duration?
-    /// The range of protocol versions that the member supports.
     package var protocolVersions: ClosedRange<UInt16> = 1...1
 
     package init(

@@ -28,6 +28,5 @@ package enum SystemRecordRequest: Hashable, Sendable {
         }
     }
 
-    /// The internal key under which the record is stored.
     package var key: GrepvineKey { InternalKey.systemRecord(name) }
 }

@@ -10,7 +10,6 @@ package enum TopologyChange: Hashable, Sendable, Codable {
     case remove([String], force: Bool)
     /// Returns to the members and owners before the current plan.
     case abort
-    /// Changes a cluster setting.
     case set(name: String, value: String)
     /// Replaces the rule for a key prefix, or deletes it.
     case rule(prefix: [UInt8], PrefixRule?)

@@ -45,7 +45,6 @@ package struct KeyringReport: Hashable, Sendable, Codable {
         }
     }
 
-    /// The keyring of the reporting node.
     package var ring: KeyringMetadata
     /// The status of every node, starting with the reporting node.
     package var nodes: [NodeStatus]

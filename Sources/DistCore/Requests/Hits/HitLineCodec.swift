@@ -19,7 +19,6 @@ package enum HitLineCodec {
         return block
     }
 
-    /// Appends one line to a block.
     package static func append(
         number: Int, offset: Int, text: UnsafeRawBufferPointer, isMatch: Bool,
         matches: PackedMatches, hasLineFeed: Bool, to block: inout [UInt8]

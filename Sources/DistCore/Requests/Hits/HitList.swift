@@ -46,7 +46,6 @@ package struct HitList: Hashable, Sendable {
             order.rank(of: totals.recordTime, or: version.clock)
         }
 
-        /// Returns the hit's key, given the `bytes` of its list.
         @inline(__always)
         package func key(in bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
             unsafe UnsafeRawBufferPointer(rebasing: bytes[start..<start + keyLength])
@@ -190,7 +189,6 @@ package struct HitList: Hashable, Sendable {
         precondition(isValid, "the matches of \(key) overlap or lie outside their lines")
     }
 
-    /// Appends a copy of a hit of another list.
     package mutating func append(_ index: Int, of other: borrowing HitList) {
         var entry = other.entries[index]
         let source = entry.start..<entry.end
