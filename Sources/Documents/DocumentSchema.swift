@@ -12,10 +12,8 @@ package struct DocumentSchema: Sendable {
     package let text: String
     private let root: SchemaNode
 
-    /// A schema that every JSON text satisfies.
     package static let acceptingAll = DocumentSchema(
         text: "true", root: SchemaNode(acceptsAll: true))
-    /// A schema that no document satisfies.
     static let rejectingAll = DocumentSchema(text: "false", root: SchemaNode(acceptsAll: false))
 
     private init(text: String, root: SchemaNode) { (self.text, self.root) = (text, root) }

@@ -89,7 +89,6 @@ struct PickleReader: ValueGraphReader, ~Copyable {
         }
     }
 
-    /// Returns the value that an opcode pushes.
     @inline(__always)
     private mutating func readValue(_ opcode: Unicode.Scalar) throws(TranscodingError) -> Value {
         switch opcode {

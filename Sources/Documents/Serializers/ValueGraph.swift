@@ -201,7 +201,6 @@ extension ValueGraph {
         }
     }
 
-    /// Returns an item of a container.
     @inline(__always)
     func item(_ index: Int, of container: Value) throws(TranscodingError) -> ID {
         guard container.isContainer, index < container.count else { throw .malformed }
@@ -266,7 +265,6 @@ extension ValueGraph {
         return try generated(kind, since: start)
     }
 
-    /// Appends the bytes of a string to `text`.
     mutating func appendText(of value: Value) throws(TranscodingError) {
         guard value.isText else { throw .malformed }
         try charge(value.count)
