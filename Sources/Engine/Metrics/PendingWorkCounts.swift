@@ -21,7 +21,6 @@ package struct PendingWorkCounts: Hashable, Sendable {
     /// Tombstone GC rounds in progress, in which owners agree on a timestamp up to which tombstones
     /// may be purged.
     package var tombstoneGCRounds = 0
-    /// Greps that this node is coordinating.
     package var grepStreams = 0
     /// Change feeds and followed greps that this node is coordinating.
     package var changeStreams = 0

@@ -436,7 +436,6 @@ extension Node {
         }
     }
 
-    /// Starts the transactions that no longer wait for others on this node.
     func startQueuedTransactions() {
         while let (id, request) = transactions.takeReady() {
             call(in: context.spans.span(of: request)) {

@@ -22,9 +22,7 @@ package final class Node {
     // The components. Each changes its own state, the context and the replica, and notifies the
     // others through `context.emit`. Each has a row in `visitComponents`.
 
-    /// Coordinates writes.
     var writes: WritePath
-    /// Coordinates reads.
     var reads: ReadPath
     /// Serves Swift clients that contact the owners of a key directly.
     var directClientHandler = DirectClientHandler()
@@ -41,16 +39,13 @@ package final class Node {
     package var ingest = IngestQueue()
     /// Estimates the memory that replies will take.
     var replySizes = ReplySizeEstimator()
-    /// Coordinates FLUSHALL.
     var flushes = FlushCoordinator()
-    /// Delivers Pub/Sub messages and keyspace notifications.
     package var pubSub: PubSub
     /// The two sides of client-side caching: for this node's clients, and as an owner (rule I2).
     var tracker = KeyTracker()
     var holders = HolderTable()
     /// Runs blocking commands, and wakes them when their keys change.
     var blocked = BlockedClients()
-    /// Coordinates DBSIZE and SCAN.
     package var keyspaceQueries = KeyspaceQueryCoordinator()
     /// Asks members for their status.
     var statusQueries = StatusQueries()

@@ -29,7 +29,6 @@ package struct ResumableLogin {
         return (failure ?? node.completeLogin(&caller)).map(LoginResult.refused) ?? .accepted
     }
 
-    /// Records the node's response to the pending login.
     package mutating func receive(_ response: Response) {
         if case .failure(let failure) = response {
             state = .answered(failure)
