@@ -94,7 +94,6 @@ struct AdmissionGate: ~Copyable {
         return result
     }
 
-    /// Ends the pending login with the node's response.
     mutating func finishLogin(_ response: Response, node: Node) -> (GrepvineError?, HelloOptions?) {
         guard case .loggingIn(_, let hello) = identity else {
             invariantFailure("no login is pending")

@@ -88,7 +88,6 @@ package final class CommandMonitoring {
     /// because every command of a long pipeline can be slow.
     private var ring: [SlowlogEntry] = []
     private var oldest = 0
-    /// The ID of the next slow log entry.
     private var nextSlowlogID: UInt64 = 0
     private(set) var settings = Settings()
     /// Latency spikes, oldest first.

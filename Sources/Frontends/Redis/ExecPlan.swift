@@ -19,7 +19,6 @@ struct ExecPlan {
     }
 
     private(set) var steps: [Step] = []
-    /// The commands of the transaction.
     private(set) var dataCommands: [ArgumentVector] = []
     private var scripts: [ArraySlice<UInt8>: [UInt8]] = [:]
 

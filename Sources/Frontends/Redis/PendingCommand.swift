@@ -19,7 +19,6 @@ struct PendingCommand {
         case atomic(AtomicCommand)
         /// Runs a transaction over several keys.
         case transaction(Transaction)
-        /// Scans the keyspace of the cluster.
         case scan(KeyScan)
         case flush
         /// Deletes the keys of the selected database.
@@ -42,7 +41,6 @@ struct PendingCommand {
     /// If true, the command starts after all earlier commands have completed.
     var waitsForEarlierCommands = false
     var sentCount = 0
-    /// The request number of the command's first request.
     var firstRequestNumber: UInt64 = 0
     /// True once a request has failed. The remaining requests are then not sent.
     private(set) var hasFailed = false

@@ -54,6 +54,5 @@ struct RedisClusterView {
         self.ranges = ranges
     }
 
-    /// Returns the slot ranges whose master is the member with the given index.
     func ranges(of member: Int) -> [MasterRange] { ranges.filter { $0.master == member } }
 }

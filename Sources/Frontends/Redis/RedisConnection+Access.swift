@@ -90,7 +90,6 @@ extension RedisConnection {
         reply(&output) { $0.append(text) }
     }
 
-    /// Handles the node's response to the pending login.
     func finishLogin(_ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer) {
         let (failure, hello) = gate.finishLogin(response, node: node)
         let text = concludeLogin(failure, hello: hello, node: node)

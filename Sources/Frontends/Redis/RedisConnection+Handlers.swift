@@ -60,7 +60,6 @@ extension CommandReply {
         return .array(([heading] + lines + ownLines).map(status))
     }
 
-    /// Returns the error for an unknown subcommand or a wrong number of arguments.
     static func unknownSubcommand(_ subcommand: String, of command: String) -> CommandReply {
         .error(
             "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."

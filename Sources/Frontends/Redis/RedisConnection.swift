@@ -306,7 +306,6 @@ package final class RedisConnection {
         for client in clients { node.context.perform(.monitorLine(text, to: client)) }
     }
 
-    /// Returns this connection's line in CLIENT LIST.
     package func clientListLine(_ subscriptions: Subscriptions, now: Instant) -> String {
         let age = max(0, (now - started).wholeMilliseconds / 1000)
         let idle = max(0, (now - lastInputTime.instant).wholeMilliseconds / 1000)

@@ -28,7 +28,6 @@ enum StringCommands {
 
     private static let expiryUnits = ["EX", "PX", "EXAT", "PXAT"]
 
-    /// Returns the handler of SETEX or PSETEX.
     static func setWithTTL(inSeconds: Bool) -> RESPCommandSpec.Handler {
         submitting { (_, arguments, node) throws(CommandFailure) in
             guard let time = node.now.wall.adding(ttl: arguments[2], inSeconds: inSeconds) else {

@@ -9,7 +9,6 @@ enum TrackingSubcommands {
     private static let maxPrefixes = 256
     private static let maxPrefixLength = 1024
 
-    /// Implements CLIENT TRACKING.
     static func setTracking(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(CommandFailure) -> CommandReply {
@@ -28,7 +27,6 @@ enum TrackingSubcommands {
         return .ok
     }
 
-    /// Implements CLIENT CACHING.
     static func setCaching(
         _ client: RedisConnection, _ arguments: RESPArguments
     ) -> CommandReply {
