@@ -50,7 +50,6 @@ package enum GossipRejection: Hashable, Sendable {
     /// The update's incarnation is higher than refutations could have raised it, or its boot epoch
     /// is implausibly far in the future.
     case implausible(NodeID, incarnation: UInt64, from: GrepvineAddress)
-    /// The member table is full.
     case tableFull(NodeID, from: GrepvineAddress)
 }
 

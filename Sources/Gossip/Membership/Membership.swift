@@ -287,7 +287,6 @@ package struct Membership: Sendable {
         return ranges.allSatisfy { $0.contains(highest) } ? highest : nil
     }
 
-    /// The number of membership updates waiting to be sent.
     package var queuedUpdates: Int { dissemination.count }
 
     /// Whether no other member is live.
