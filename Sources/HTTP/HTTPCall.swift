@@ -28,7 +28,6 @@ struct HTTPCall {
     var canKeepAlive = false
     /// Set while the handler waits for `resume` in the next iteration of the event loop.
     var hasYielded = false
-    /// The span of a traced request.
     var span: OpenSpan?
     /// The policy of the response. Only the page of the web console overrides the default.
     var contentSecurityPolicy = HTTPHeader.sandboxPolicy
@@ -160,7 +159,6 @@ struct HTTPCall {
         bodyBytes = bytes
     }
 
-    /// Releases the memory of the request, which has ended.
     mutating func releaseMemory() {
         holdBody(0)
         if isDecoding { context.budget.release(decoding) }
@@ -178,7 +176,6 @@ private final class WorkerTask: Sendable {
 
 /// Responses. The body is left out for HEAD, and for the statuses 204 and 304.
 extension HTTPCall {
-    /// Writes a complete response.
     mutating func respond(
         _ status: Int, headers: [HTTPHeader] = [], body: UnsafeRawBufferPointer,
         _ output: inout IOBuffer

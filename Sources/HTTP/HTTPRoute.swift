@@ -96,7 +96,6 @@ struct HTTPRoute: Sendable {
             headers: [HTTPHeader("allow", methods)])
     }
 
-    /// Returns the query parameters of a request for this route.
     func query(of request: HTTPRequest) throws(HTTPProblem) -> [HTTPParameter] {
         guard let given = request.parameters else {
             throw .badRequest("invalid percent-encoding in the query string")

@@ -95,7 +95,6 @@ struct OpenAPIResponse: Sendable {
     let description: String
     /// The schema of the body for each media type.
     let content: [String: OpenAPISchema]
-    /// The description of each header that the response may have.
     let headers: [String: String]
 
     init(

@@ -30,7 +30,6 @@ struct HTTPChangesHandler: HTTPHandler {
         encoder = ChangeJSONLinesEncoder(query.grep?.output ?? .lines, includesTimes: includesTimes)
     }
 
-    /// Creates the handler of `/v1/changes`.
     init(_ call: HTTPCall) throws(HTTPProblem) {
         var query = ChangeQuery()
         query.prefix = try call.keyPrefix()

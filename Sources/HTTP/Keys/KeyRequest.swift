@@ -29,7 +29,6 @@ struct KeyRequest {
         self.session = session
     }
 
-    /// Returns the owners of the key in the node's topology.
     func owners(_ node: Node) -> [NodeID] {
         node.topology?.establishedOwners(of: Partition(of: key)) ?? []
     }

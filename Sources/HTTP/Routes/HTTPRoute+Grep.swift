@@ -28,7 +28,6 @@ extension HTTPRoute {
         return .object(optional: options).closed
     }
 
-    /// The schema of each grep option as a member of a JSON object.
     static var grepOptionSchemas: [String: OpenAPISchema] {
         var options: [String: OpenAPISchema] = [:]
         for option in GrepOption.table {
@@ -50,13 +49,11 @@ extension HTTPRoute {
 }
 
 extension GrepOption {
-    /// The schema of the option as a query parameter.
     fileprivate var querySchema: OpenAPISchema {
         if case .flag = kind { return .flag }
         return isRepeatable ? .array(of: schema) : schema
     }
 
-    /// The schema of one value of the option.
     fileprivate var schema: OpenAPISchema {
         if case .flag = kind { return .boolean }
         if case .number(let range, _) = kind { return .integer(in: range) }
