@@ -101,7 +101,6 @@ package struct JSONWriter {
         array(elements)
     }
 
-    /// Writes an array with one object for each item.
     package mutating func objects<Item>(
         of items: some Sequence<Item>, _ members: (inout JSONWriter, Item) -> Void
     ) {
