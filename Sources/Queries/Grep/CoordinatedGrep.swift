@@ -60,7 +60,6 @@ package final class CoordinatedGrep {
     /// The part of `collectedBytes` for which memory is reserved.
     var reservedBytes = 0
     let startedAt: Instant
-    /// The span of the request that started a traced grep.
     var span: OpenSpan?
     var lastUse: Instant
     /// For each key that the query requires at a minimum version, the owners that have no record of
@@ -265,7 +264,6 @@ package final class CoordinatedGrep {
         collectedBytes = counts.memory
     }
 
-    /// Returns whether `hits` fill a batch.
     func isFull(_ hits: borrowing HitList) -> Bool {
         hits.isFull(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
     }

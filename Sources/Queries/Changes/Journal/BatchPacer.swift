@@ -17,7 +17,6 @@ struct BatchPacer {
     /// The end of the last pause.
     private(set) var resumeAt = Instant.start
 
-    /// Returns whether batches may be sent now.
     mutating func allowsBatches(at now: Instant) -> Bool {
         if now != burst.start {
             if burst.entries >= Self.minEntries {

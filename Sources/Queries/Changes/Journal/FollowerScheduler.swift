@@ -15,7 +15,6 @@ struct FollowerScheduler {
 
     /// The progress of a follower. It holds no references, because every task visits all followers.
     private struct Follower {
-        /// The follower's ID in the matcher.
         let id: UInt64
         /// The offset of the first entry that has not been searched.
         var position: UInt64
