@@ -117,7 +117,6 @@ package final class CommandQueue {
         var isBelowFence = false
     }
 
-    /// Maximum number of commands in one round.
     static let maxBatchSize = 256
     /// The size in bytes of a round's commands and chunks above which it is given more time.
     static let largeRoundSize = 256 << 10
@@ -169,7 +168,6 @@ package final class CommandQueue {
         (versionWithMissingChunks, conflicts, chunkBytesLoaded) = (nil, 0, 0)
     }
 
-    /// Starts a round with the first `count` waiting commands.
     func beginRound(of count: Int) -> Round {
         invariant(state == .ready, rule: "C1", "a key has one round at a time")
         if count == waiting.count {

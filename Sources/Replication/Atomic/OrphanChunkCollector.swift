@@ -79,7 +79,6 @@ private struct LocalCollection {
 }
 
 extension OrphanChunkCollector {
-    /// Returns whether a collection has an unreferenced chunk with a timestamp up to `limit`.
     static func hasOrphans(
         _ key: GrepvineKey, upTo limit: HybridTimestamp, _ context: NodeContext,
         _ replica: LocalReplica
@@ -90,7 +89,6 @@ extension OrphanChunkCollector {
         }
     }
 
-    /// Checks the collections that the store reports as changed.
     package mutating func checkChangedCollections(
         _ context: NodeContext, _ replica: LocalReplica
     ) {

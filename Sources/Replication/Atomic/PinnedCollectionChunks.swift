@@ -32,7 +32,6 @@ package struct PinnedCollectionChunks {
         announced[collection] != nil || contains(name, of: collection)
     }
 
-    /// Pins all chunks that the root record of a collection references.
     mutating func pin(chunksOf root: [UInt8], in collection: GrepvineKey, now: Instant) {
         for name in RootRecord.chunkNames(in: root) {
             expiries[InternalKey.chunk(name, of: collection)] = now + Self.duration

@@ -7,7 +7,6 @@ import GrepvineStorage
 final class RoundChunkReads {
     /// The outcome of phase 1: the collection's main record, which lists its chunks.
     let root: ReadCoordinator.Outcome
-    /// The names of the chunks that are being read.
     var names: Set<[UInt8]>
     /// Whether a quorum does not have one of the chunks.
     var isIncomplete = false

@@ -5,7 +5,6 @@ import GrepvineStorage
 /// Replies to clients that the runtime has not yet taken, and the state that keeps each
 /// connection's requests on the same key in order.
 package final class ClientReplies {
-    /// Replies to fast-path reads and SETs.
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     package var order = PerKeySequencer()

@@ -35,7 +35,6 @@ package enum ComponentEvent {
 
     /// This node's part in a rebalance has advanced, and the other members should hear of it.
     case transfersAdvanced
-    /// The topology register has decided on this topology.
     indirect case topologyDecided(Topology)
     /// The outcome of a change of users or tokens: the topology that has it, or a failure.
     indirect case accountChangeDecided(UInt64, Response)
@@ -45,11 +44,9 @@ package enum ComponentEvent {
     indirect case message(PeerMessageKind, (any DecodablePeerMessage)?, MessageEnvelope)
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(SearchID)
-    /// The grep stream has been granted the memory for which it waited.
     case grepMemoryGranted(GrepStreamID)
 
     // Events about individual keys.
-    /// Requests quorum reads.
     case read([QuorumReadRequest])
     /// Requests replication of a record that already has a version.
     indirect case write(PendingWrite)

@@ -115,14 +115,12 @@ package final class NodeContext {
         metrics.started = now.wall
     }
 
-    /// Counts a client's request for a key.
     @inline(__always)
     func countRequest(for key: UnsafeRawBufferPointer) {
         metrics.requests += 1
         hotKeys.record(key)
     }
 
-    /// Schedules a timer to fire after `delay`.
     package func schedule(_ event: TimerEvent, after delay: Duration) {
         timers.add(event, after: delay, now: now.instant)
     }
@@ -221,7 +219,6 @@ package final class NodeContext {
 
 /// Effects for the runtime, and events for the other components.
 extension NodeContext {
-    /// Asks the runtime to perform an effect.
     package func perform(_ effect: NodeEffect) { effects.append(effect) }
 
     /// Hands the pending effects to the runtime, in exchange for a buffer for the next ones.

@@ -18,7 +18,6 @@ package enum NodeEvent {
     /// (`linkDown`).
     case linkUp(NodeID)
     case linkDown(NodeID)
-    /// A batch of results from the search thread.
     case searched(SearchResultBatch)
     /// Results of `NodeEffect.match`.
     case matched([ChangeMatchReport])

@@ -44,7 +44,6 @@ package enum TimerEvent {
     case writeRetry(WriteID)
     /// Retries the atomic commands on a key after they were preempted.
     case atomicCommandRetry(GrepvineKey)
-    /// Restarts a transaction.
     case transactionRetry(TransactionID)
     /// The next step of `IntentReleases`.
     case intentReleases

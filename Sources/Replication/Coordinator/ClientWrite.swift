@@ -26,7 +26,6 @@ package struct ClientWrite {
         (self.deadline, self.version, mayHaveStored) = (deadline, version, version != nil)
     }
 
-    /// Handles the outcome of a plain write.
     func finish(
         _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: NodeContext
     ) {

@@ -33,7 +33,6 @@ package struct FastPathRequestQueue<Work>: ~Copyable {
     /// The index of the oldest unfinished request; nil if the queue is empty.
     var oldest: Int? { head < elements.count ? head : nil }
 
-    /// The ID that the next appended request will get.
     var nextID: UInt64 { first &+ UInt64(count) }
 
     /// Returns the index of a request; nil if it has finished or the ID is unknown.

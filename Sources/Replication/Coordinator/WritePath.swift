@@ -15,7 +15,6 @@ package struct WritePath: ~Copyable {
     var missed = MissedRecords()
     /// The purposes of the fast-path writes of Paxos rounds and transactions.
     private var purposes = SlotArray<PendingWrite.Purpose>()
-    /// The general-path writes in flight.
     package var generalPath = PendingWrites()
 
     /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
@@ -666,7 +665,6 @@ extension WritePath {
         _ = fastPath[index].recordAck(from: local.preference)
     }
 
-    /// Reports that a fast-path write has reached its quorum.
     mutating func report(_ write: PendingFastWrite, _ context: NodeContext) {
         guard case .accept(let index) = write.role else {
             context.metrics.writes += 1

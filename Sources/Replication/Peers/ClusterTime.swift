@@ -10,7 +10,6 @@ package import GrepvineDistCore
 package struct ClusterTime: Sendable {
     /// The time that a member reports to its peers.
     package struct ClockReading: Hashable, Sendable {
-        /// The member's wall clock.
         package var wall: GrepvineTime
         /// The member's estimate of cluster time; nil until it has one.
         package var clusterTime: GrepvineTime?

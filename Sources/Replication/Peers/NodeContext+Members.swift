@@ -248,7 +248,6 @@ extension NodeContext {
         return hello.rejection(reason)
     }
 
-    /// Logs that a peer rejected this node's handshake, with the peer's reason.
     package func handshakeRejected(by peer: NodeID, _ failure: GrepvineError) {
         warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }

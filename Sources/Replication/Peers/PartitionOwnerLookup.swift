@@ -15,7 +15,6 @@ package struct PartitionOwnerLookup {
         var preference: Int { Int(packed.rank) }
     }
 
-    /// The most owners of any partition.
     package let maxOwnerCount: Int
     /// `maxOwnerCount` entries per partition, in partition order. The last ones may be unused.
     private let owners: [Owner]

@@ -72,7 +72,6 @@ extension LocalReplica {
         }
     }
 
-    /// Checks the reply to a read of a key.
     @inline(__always)
     func assertValid(
         _ reply: ReplicaReadReply, for key: UnsafeRawBufferPointer, in partition: Partition

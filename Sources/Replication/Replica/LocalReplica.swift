@@ -676,7 +676,6 @@ extension LocalReplica {
         }
     }
 
-    /// Merges the record of a write that this node coordinates.
     func merge(_ write: PendingWrite, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {

@@ -72,7 +72,6 @@ extension PartitionStates {
 
     mutating func beginRecovery(of partition: Partition) { recovery?.restartRecovery(partition) }
 
-    /// Returns up to `limit` partition copies that recovery still needs.
     func pendingCopies(limit: Int, isReachable: (NodeID) -> Bool) -> [RecoveryTracker.Exchange] {
         recovery?.pending(limit: limit, isReachable: isReachable) ?? []
     }

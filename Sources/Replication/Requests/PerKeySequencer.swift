@@ -33,7 +33,6 @@ package struct PerKeySequencer {
         /// The newest version that the connection has written to the key since this queue was
         /// created.
         var lastWritten = GrepvineVersion.zero
-        /// Whether the latest request has failed.
         var hasFailed = false
     }
 

@@ -108,7 +108,6 @@ package struct ReplySizeEstimator {
         return estimate
     }
 
-    /// Adds the reply to a command to an estimate.
     package func add(
         _ command: AtomicCommand, on key: GrepvineKey, to estimate: inout ReplyEstimate,
         _ context: NodeContext, _ replica: LocalReplica

@@ -39,7 +39,6 @@ struct ClientEndpoint: Hashable, Sendable {
         return Array(process.utf8) + [Self.separator] + writer.bytes
     }
 
-    /// Returns the process name in a member's metadata.
     static func process(in metadata: MemberMetadata) -> String {
         String(decoding: metadata.extra.prefix { $0 != separator }, as: UTF8.self)
     }

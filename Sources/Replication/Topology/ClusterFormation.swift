@@ -83,7 +83,6 @@ package struct ClusterFormation {
         member.metadata.clusterID == NodeID.none && member.metadata.viewDigest != onlyJoins
     }
 
-    /// The initial members that this node does not see alive.
     private func missingInitialMembers(_ context: NodeContext) -> [String] {
         let names = context.gossip.members.filter { $0.liveness == .alive }.flatMap {
             [$0.name, ClientEndpoint.process(in: $0.metadata)]
@@ -171,7 +170,6 @@ package struct ClusterFormation {
 }
 
 extension Member {
-    /// This node as a member of a topology.
     fileprivate init(own context: NodeContext) {
         let configuration = context.configuration
         self.init(
@@ -396,7 +394,6 @@ extension ClusterFormation {
 }
 
 extension Topology {
-    /// Returns the partitions whose owners have changed since an earlier topology.
     package func partitionsChanged(since old: Topology) -> PartitionSet {
         // Equal indexes name equal owners only while the members stay the same.
         let hasSameMembers = members.map(\.id) == old.members.map(\.id)

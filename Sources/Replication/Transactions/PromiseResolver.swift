@@ -170,7 +170,6 @@ package struct PromiseResolver {
         continueRecovery(of: transaction, context, replica)
     }
 
-    /// Handles the outcome of one write of a recovered transaction.
     package mutating func handleRecoveryWrite(
         _ outcome: WriteCoordinator.Outcome, of transaction: CommitRecord.ID,
         _ context: NodeContext, _ replica: LocalReplica

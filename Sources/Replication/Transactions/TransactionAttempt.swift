@@ -88,7 +88,6 @@ struct TransactionAttempt: Sendable {
         slots.append(KeySlot(key: key, ballot: ballot))
     }
 
-    /// Records the outcome of reading a key or a chunk.
     mutating func record(
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, isBlind: Bool,
         _ context: NodeContext

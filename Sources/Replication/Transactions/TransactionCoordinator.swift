@@ -251,7 +251,6 @@ package struct TransactionCoordinator {
         }
     }
 
-    /// Handles the outcome of reading one of the transaction's keys.
     package mutating func handleRead(
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, for id: TransactionID,
         _ context: NodeContext, _ replica: LocalReplica
@@ -759,7 +758,6 @@ extension NodeLimits {
 /// The write phase of a transaction: it reserves memory on the owners, stores the commit record and
 /// then writes the keys (docs/design/atomic-commands.md).
 extension TransactionCoordinator {
-    /// Starts the write phase of a transaction that has executed.
     private mutating func beginWriting(
         _ changes: RunningTransaction.Changes, of run: RunningTransaction, _ context: NodeContext,
         _ replica: LocalReplica

@@ -80,7 +80,6 @@ package struct TransactionQueue {
         entries[id]?.slots.contains { lines[$0].ids.last != id } ?? false
     }
 
-    /// Whether a transaction with this key is queued or running.
     func contains(_ key: GrepvineKey) -> Bool { slots[key] != nil }
 
     /// For the newest transaction, returns a running one that it waits for, and those that are

@@ -14,7 +14,6 @@ package struct HTTPRequestRecord {
     package var elapsed = Duration.zero
     /// Whether the request is a probe or a scrape, which is logged only if it is refused.
     package var isRoutine = false
-    /// The span of a traced request.
     package var span: OpenSpan?
 
     package init(id: String, status: Int, address: String) {

@@ -116,7 +116,6 @@ package struct NodeMetrics: Sendable {
     package var spanExport: SpanExportMetrics?
     package var connections: UInt64 = 0
     package var openConnections = 0
-    /// Open connections with other nodes.
     package var peerConnections = 0
     package var connectionsRejected: UInt64 = 0
     package var connectionsDisconnected: UInt64 = 0

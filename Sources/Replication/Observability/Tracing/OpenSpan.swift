@@ -68,7 +68,6 @@ package final class OpenSpan {
         record.attributes.append((name, .integer(number)))
     }
 
-    /// Adds to a counter attribute.
     func add(_ amount: Int, to name: String) {
         guard let index = record.attributes.firstIndex(where: { $0.name == name }),
             case .integer(let count) = record.attributes[index].value

@@ -119,7 +119,6 @@ package final class SpanRecorder {
         if table[id]?.isEmpty == true { table[id] = nil }
     }
 
-    /// Removes and returns the finished spans.
     package func takeFinished() -> [SpanRecord] {
         defer { finished = [] }
         return finished
@@ -128,7 +127,6 @@ package final class SpanRecorder {
 
 /// Lookups. Each is one test while its table is empty.
 extension SpanRecorder {
-    /// Returns the span of the client's request to which a `RequestID` belongs.
     @inline(__always)
     package func span(of id: RequestID) -> OpenSpan? {
         requests.isEmpty ? nil : findSpan(of: id)

@@ -333,7 +333,6 @@ extension AntiEntropy {
         return MerkleCompareMessage(salt: salt, content: .leaves(leaves))
     }
 
-    /// Builds the Merkle tree over the partitions that this node shares with `peer`.
     private func merkleTree(
         with peer: NodeID, salt: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
@@ -345,7 +344,6 @@ extension AntiEntropy {
         }
     }
 
-    /// Replies to a peer's comparison request.
     package mutating func handleCompare(
         _ message: MerkleCompareMessage, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
@@ -866,7 +864,6 @@ extension AntiEntropy {
         }
     }
 
-    /// Extends the deadlines of an exchange that has made progress.
     private mutating func extendDeadlines(_ id: AntiEntropyExchangeID, _ context: NodeContext) {
         let deadline = context.now.instant + context.timeouts.operation
         exchanges[id]?.deadline = deadline

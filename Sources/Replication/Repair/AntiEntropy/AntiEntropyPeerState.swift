@@ -71,7 +71,6 @@ package struct AntiEntropyPeerState {
             partitions * min(lastEstimate.differences, 1 << 24) / lastEstimate.partitions)
     }
 
-    /// Records that a comparison found the partition in sync.
     mutating func record(inSync partition: Partition, now: Instant) {
         inSyncAt[Int(partition.number)] = now
         differing.remove(partition)

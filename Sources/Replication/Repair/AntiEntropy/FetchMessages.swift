@@ -49,7 +49,6 @@ package enum AntiEntropyFetchResult: UInt8, WireValue {
     /// them yet.
     case unchanged = 0
     case merged = 1
-    /// The store is full.
     case storeFull = 2
 
     /// Combines two results. `merged` takes precedence, because any progress justifies another

@@ -72,7 +72,6 @@ package struct TombstoneGC {
     /// Unreachable members that rounds no longer wait for.
     var excluded: Set<NodeID> = []
 
-    /// Maximum number of concurrent rounds.
     static let maxRounds = 8
 
     package init(now: Instant) { (nextPoll, nextEarlyPoll) = (now, now) }

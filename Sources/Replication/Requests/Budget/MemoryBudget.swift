@@ -124,7 +124,6 @@ package struct MemoryBudget {
             .compactMap { release($0) }
     }
 
-    /// Brings the size of the shared payloads up to date.
     package mutating func countSharedPayloads() {
         guard shared.size != bytes(for: .shared) else { return }
         hold(shared.size, for: MemoryHolder(.shared, session: 0))
