@@ -4,7 +4,6 @@ import GrepvineDistCore
 /// matches, with `\xNN` for each such byte and `…` for each omitted part.
 package struct BinaryExcerpt {
     package private(set) var text: [UInt8] = []
-    /// The ranges of the matches in `text`.
     package private(set) var matches: [Range<Int>] = []
 
     /// The number of bytes shown on each side of a match, or at the start of a line without one.

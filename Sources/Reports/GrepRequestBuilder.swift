@@ -69,7 +69,6 @@ package struct GrepRequestBuilder {
         }
     }
 
-    /// Applies an option given as a member of a JSON object.
     package mutating func set(_ option: GrepOption, _ value: JSONValue) throws(GrepOptionError) {
         switch (option.kind, value) {
         case (_, .array(let values)) where option.isRepeatable:
