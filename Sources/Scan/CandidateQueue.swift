@@ -170,7 +170,6 @@ extension RecordView {
         UnsafeRawBufferPointer(start: start + valueStart, count: valueLength)
     }
 
-    /// Returns the offset of the record in the bytes of its segment.
     @inline(__always)
     func offset(in segment: UnsafeRawBufferPointer) -> Int {
         Int(bitPattern: start) - Int(bitPattern: segment.baseAddress)

@@ -22,7 +22,6 @@ package struct SearchScheduler {
         var isShared: Bool
         /// The time spent working on this search, excluding time spent waiting.
         var workTime = Duration.zero
-        /// The time of the last report sent for this search.
         var lastReportTime: Instant
         var batchLimit: BatchLimit
 
@@ -122,14 +121,12 @@ package struct SearchScheduler {
         return true
     }
 
-    /// Grants a search credit for one more batch.
     package mutating func requestBatch(_ id: UInt64, allowance: Int? = nil) {
         subscribers[id]?.task.allowance = allowance
         guard let credit = subscribers[id]?.credit, credit <= Self.prefetchBatches else { return }
         subscribers[id]?.credit = credit + 1
     }
 
-    /// Consumes one credit for a report sent to a search.
     private mutating func spendCredit(_ id: UInt64) {
         guard let credit = subscribers[id]?.credit, credit > 0 else { return }
         subscribers[id]?.credit = credit - 1

@@ -65,7 +65,6 @@ package struct SearchTask: Sendable {
         self.maxBatchDocuments = maxBatchDocuments
     }
 
-    /// The maximum number of documents in one batch.
     package var maxBatchDocuments = 256
 
     /// Returns whether this task may use the results of a scan that has begun for `other`. At

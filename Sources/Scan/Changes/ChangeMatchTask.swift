@@ -89,7 +89,6 @@ package struct ChangeMatchTask: Sendable {
         new.removeAll(keepingCapacity: true)
     }
 
-    /// The number of documents.
     package var count: Int { documents.count }
     /// Whether the task has no documents, and so need not run.
     package var isEmpty: Bool { documents.isEmpty }

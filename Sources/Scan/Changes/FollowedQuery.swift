@@ -14,7 +14,6 @@ final class FollowedQuery {
     let query: GrepQuery
     /// The query's number in the matcher's `PatternSet`.
     let member: Int
-    /// The IDs of the query's followers.
     var followers: [UInt64] = []
     /// The number of consecutive jobs that took longer than `maxQuickJob`.
     private var slowJobs = 0

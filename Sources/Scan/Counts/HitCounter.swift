@@ -143,7 +143,6 @@ extension GrepQuery {
 }
 
 extension HitList {
-    /// Visits the lines of a hit in place.
     package func forEachLine(ofHit index: Int, _ body: (HitLineReader.Line) -> Void) {
         bytes.withUnsafeBytes {
             var reader = HitLineReader(entries[index].lines(in: $0))
