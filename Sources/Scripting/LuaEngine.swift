@@ -21,7 +21,6 @@ final class LuaEngine: ScriptEngine {
     /// The idle interpreters, least recently used first. Users must not share one: Lua stores equal
     /// strings once, so a script at its memory limit can test which strings earlier runs have left.
     private var interpreters: [(permissions: TransactionPermissions?, lua: OpaquePointer)] = []
-    /// The number of interpreters that this engine has created.
     private(set) var interpreterCount = 0
 
     deinit { for interpreter in interpreters { grepvine_lua_close(interpreter.lua) } }

@@ -7,7 +7,6 @@ import GrepvineTransport
 /// One execution of a Lua script (docs/design/data-types.md). The script's commands read and change
 /// a `TransactionContext`, not the store, so the script can be rerun.
 final class LuaScriptRun {
-    /// Maximum nesting depth of tables in a script's reply.
     private static let maxReplyDepth = 7
     private static let maxReplyElements = 1 << 20
 
