@@ -89,7 +89,6 @@ struct LineFinder: Sendable {
             .repetition(.scalars(.all), minCount: 1, maxCount: nil, isLazy: false))
     }
 
-    /// Creates a finder of the lines that match any of several patterns.
     init(anyOf patterns: [RegexAST]) throws(PatternError) {
         try self.init(
             .alternation(patterns), endsLinesWithCRLF: false, endsLinesAtNUL: false,

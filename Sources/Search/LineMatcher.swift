@@ -619,7 +619,6 @@ extension LineMatcher {
         return unsafe lines.count(in: text, upTo: limit, &finder)
     }
 
-    /// Returns whether a text is exactly one line.
     package static func isOneLine(_ text: UnsafeRawBufferPointer) -> Bool {
         unsafe !text.isEmpty && text.first(of: 10, from: 0, to: text.count) >= text.count - 1
     }

@@ -8,7 +8,6 @@ import CVectors
         case encoded(record: UInt32)
         case compressed(record: UInt32, range: Range<UInt32>)
 
-        /// Creates the block for a range of an entry's value.
         init(_ part: Range<Int>, of entry: DocumentTableBuilder.Entry) {
             let start = entry.value?.lowerBound ?? 0
             let range = UInt32(start + part.lowerBound)..<UInt32(start + part.upperBound)

@@ -1,6 +1,5 @@
 /// A set of block numbers of one segment, stored as a bitmap.
 package struct BlockSet: Hashable, Sendable {
-    /// The number of blocks in the segment.
     package let blockCount: Int
     /// The bits, padded with zeros to a multiple of `lineBytes`.
     var words: [UInt64]
@@ -39,7 +38,6 @@ package struct BlockSet: Hashable, Sendable {
 
     package mutating func insert(_ block: Int) { words[block >> 6] |= 1 << UInt64(block & 63) }
 
-    /// Adds the blocks whose bits are set in a section of an index.
     mutating func insert(bitsOf section: IndexSection) {
         for byte in 0..<min(section.count, 8 * words.count) {
             words[byte / 8] |= UInt64(section[byte]) << (byte % 8 * 8)

@@ -19,7 +19,6 @@ struct Gram: Hashable, Sendable {
 
     var isLong: Bool { bits >> 32 != 0 }
 
-    /// Returns the bits of the value grams of a trigram.
     @inline(__always)
     static func valueGrams(of trigram: UInt32) -> (UInt32, UInt32) {
         (trigram | 1 << 24, trigram | 2 << 24)

@@ -137,7 +137,6 @@ package struct TrigramIndexView: Sendable {
         }
     }
 
-    /// Returns the blocks that hold the slices of a document.
     package func sliceBlocks(of document: Int) -> Range<Int> {
         let start = firstSlice(from: document)
         return start..<max(start, firstSlice(from: document + 1))

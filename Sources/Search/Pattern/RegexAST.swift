@@ -75,7 +75,6 @@ indirect enum RegexAST: Hashable, Sendable {
 
     /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
     var hasAssertions: Bool { hasAssertion { _ in true } }
-    /// Whether an assertion depends on whether adjacent characters are word characters.
     var hasWordAssertions: Bool { hasAssertion { !$0.isDisjoint(with: .wordAssertions) } }
 
     private func hasAssertion(where test: (LookAroundSet) -> Bool) -> Bool {

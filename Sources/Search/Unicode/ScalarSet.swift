@@ -77,7 +77,6 @@ struct ScalarSet: Hashable, Sendable {
 
     func union(_ other: ScalarSet) -> ScalarSet { ScalarSet(ranges + other.ranges) }
 
-    /// The complement of the set.
     var inverted: ScalarSet {
         var gaps: [ClosedRange<UInt32>] = []
         gaps.reserveCapacity(ranges.count + 2)
