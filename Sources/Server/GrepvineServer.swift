@@ -86,7 +86,6 @@ public final class GrepvineServer: @unchecked Sendable {
     /// sessions.
     private var fastPathReplies = FastPathReplies()
     var links: [NodeID: PeerLink] = [:]
-    /// The peers that have connected to this node recently.
     var peerArrivals: [NodeID: PeerArrival] = [:]
     /// Injects faults into peer traffic; nil without `--enable-chaos`.
     var faultFilter: FaultFilter?
@@ -116,7 +115,6 @@ public final class GrepvineServer: @unchecked Sendable {
     var previousRequestCount: UInt64 = 0
     /// Total bytes received and sent on connections that have been closed.
     var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
-    /// Number of inbound sessions that belong to peers.
     var peerSessionCount = 0
     var nextPeriodicTasks = Instant.start
     /// When to resume accepting connections after running out of file descriptors.

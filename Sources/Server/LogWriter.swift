@@ -10,7 +10,6 @@ package import GrepvineReplication
 package struct LogWriter: Sendable {
     /// The format of log lines.
     package enum Format: String, Sendable {
-        /// Human-readable text.
         case text
         /// One JSON object per line.
         case json

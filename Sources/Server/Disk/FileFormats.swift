@@ -8,6 +8,5 @@ package enum FileFormats {
         NewFileList.magic, KeyringFile.magic,
     ].map { String(decoding: $0, as: UTF8.self) }
 
-    /// The formats of a backup's manifest.
     package static let backup = [BackupManifest.formatLine]
 }

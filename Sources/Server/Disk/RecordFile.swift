@@ -8,7 +8,6 @@ package import GrepvineStorage
 package struct RecordFile: Sendable {
     package let owner: NodeID
     package let records: PersistedSegment
-    /// Whether the header failed its checksum.
     let isHeaderCorrupt: Bool
     /// Number of bytes lost from the end of a truncated file.
     package let missingBytes: Int

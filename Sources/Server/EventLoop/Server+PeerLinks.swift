@@ -57,7 +57,6 @@ final class PeerLink {
         return target
     }
 
-    /// Records the remote address of a connection that the peer has opened.
     func recordSource(_ remote: SocketAddress) {
         var listening = remote.cAddress
         listening.port = address.port

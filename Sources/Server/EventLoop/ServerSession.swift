@@ -321,7 +321,6 @@ final class ServerSession {
         resp?.shrink()
     }
 
-    /// Whether the RPC handshake is still incomplete.
     var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
 }
 

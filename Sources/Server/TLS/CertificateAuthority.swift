@@ -24,7 +24,6 @@ package struct CertificateAuthority: Sendable {
     /// Certificates are valid from this long before they are issued, to allow for clock skew.
     private static let backdating: Int64 = 3600
 
-    /// The authority's own certificate and key.
     package let root: CertifiedKey
 
     /// Creates an authority with a new key and a self-signed certificate.

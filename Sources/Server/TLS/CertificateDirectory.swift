@@ -74,7 +74,6 @@ package struct CertificateDirectory: Sendable {
         return files.map(\.name)
     }
 
-    /// Reads the directory's certificate authority.
     package func authority() throws(CertificateError) -> CertificateAuthority {
         CertificateAuthority(
             root: CertifiedKey(certificate: try read("ca.pem"), key: try read("ca-key.pem")))
@@ -85,7 +84,6 @@ package struct CertificateDirectory: Sendable {
         for file in Self.files(stem, issued) { try replace(file) }
     }
 
-    /// Deletes the directory and the files in it.
     package func remove() {
         guard let names = try? DurableFile.names(in: path) else { return }
         for name in names { unlink("\(path)/\(name)") }
