@@ -22,7 +22,6 @@ struct LoginQueue {
         var waiters: [RequestID]
         /// The task that hashes the password; nil once the result is known.
         var task: UInt64?
-        /// The stored hash that the password matched.
         var match: PasswordHash?
         var due = Instant.start
     }

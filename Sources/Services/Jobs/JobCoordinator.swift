@@ -7,7 +7,6 @@ import GrepvineTransport
 /// Work that `JobCoordinator` asks of other components.
 package enum JobAction {
     case request(Request, RequestID, timeout: Duration?)
-    /// Closes the grep streams of jobs.
     case closeGreps
 }
 

@@ -282,7 +282,6 @@ package struct HolderTable {
 }
 
 extension GrepvineKey {
-    /// Whether the key's name in its database starts with one of the prefixes.
     func hasName(startingWithAnyOf prefixes: [[UInt8]]) -> Bool {
         let name = bytes.dropFirst(DatabaseKeyPrefix.split(bytes.span.bytes).nameStart)
         return prefixes.contains { name.starts(with: $0) }

@@ -126,7 +126,6 @@ struct OwnerStreams {
         }
     }
 
-    /// Sends the queued registrations.
     mutating func send(_ context: NodeContext) {
         for node in streams.keys.sorted() where streams[node]?.next.keys.isEmpty == false {
             send(to: node, context)
