@@ -3,7 +3,6 @@ package import GrepvineDistCore
 /// One change to a key that clients can see or to a watched tag, as one replica has stored it.
 package struct KeyChange {
     package enum Kind: Equatable, Sendable {
-        /// The key was written with a value of this type.
         case written(GrepvineContentType)
         case deleted, expired
         /// The value was removed without a tombstone: by eviction or FLUSHALL, with its partition,

@@ -559,7 +559,6 @@ extension RecordStore {
 }
 
 extension RecordView {
-    /// Returns whether the buffer starts inside this record.
     fileprivate func containsStart(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let first = bytes.baseAddress else { return false }
         return first >= start && first < start + size
@@ -1136,7 +1135,6 @@ extension RecordStore {
         remove(slot, hash)
     }
 
-    /// Removes the record that a slot of the index points at.
     private mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
         let address = RecordAddress(slot: slot.pointee)
         index.remove(slot, hash)
@@ -2519,7 +2517,6 @@ extension RecordStore {
         segments.recordSync(upTo: position)
     }
 
-    /// Preallocates the key index for the number of keys about to be restored.
     package mutating func reserve(_ keys: Int) { index.reserve(keys) }
 
     /// Restores a segment from a previous boot, without copying it where possible. Segments may be

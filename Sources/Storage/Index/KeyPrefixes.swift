@@ -30,7 +30,6 @@ package struct KeyPrefixes: Hashable, Sendable {
 
     package var elements: [[UInt8]] { Self.split(encoded) }
 
-    /// Returns whether the key begins with one of the prefixes.
     @inline(__always)
     func matches(_ key: UnsafeRawBufferPointer) -> Bool {
         var start = 1

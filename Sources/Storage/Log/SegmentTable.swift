@@ -464,7 +464,6 @@ extension SegmentTable {
         return freed
     }
 
-    /// The serial number that the next segment will get.
     var nextSerial: UInt64 { lastSerial + 1 }
 
     /// Releases a sealed segment's memory, so that its records are read from disk. The index must
@@ -567,7 +566,6 @@ extension SegmentTable {
         return record.footprint <= writtenBytes(at: address).count && record.isValidStub
     }
 
-    /// Returns the bytes from an address to the tail of its segment.
     func writtenBytes(at address: RecordAddress) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
             start: bases.pointer(address), count: states[address.segment].tail - address.offset)

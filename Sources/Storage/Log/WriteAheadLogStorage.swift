@@ -190,7 +190,6 @@ extension PersistedSegment {
         }
     }
 
-    /// Returns the offset of a record within this segment.
     package func offset(of record: RecordView) -> Int {
         record.start - UnsafeRawPointer(segment.base)
     }

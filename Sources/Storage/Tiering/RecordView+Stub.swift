@@ -48,7 +48,6 @@ extension RecordView {
             as: UInt32.self)
     }
 
-    /// Whether the stored checksum matches the record's bytes.
     var hasValidChecksum: Bool {
         checksum
             == RecordWriter.checksum(start, contentEnd)
@@ -70,7 +69,6 @@ extension RecordView {
 
     package var isCorruptSentinel: Bool { start == Self.corruptSentinel.start }
 
-    /// Whether the stub's own checksum matches its bytes.
     var isValidStub: Bool { checksum == RecordWriter.checksum(start, stubEnd) }
 
     /// Whether the full record is intact. Records in memory are trusted; a spilled record must pass
