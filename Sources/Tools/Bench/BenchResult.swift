@@ -15,7 +15,6 @@ struct BenchResult: Sendable {
         BenchSpread(rounds.map { Double($0.latencies.quantile(fraction)) })
     }
 
-    /// Returns the sum of a count over all rounds.
     func total(_ count: (BenchRoundMeasurements) -> Int) -> Int { rounds.map(count).reduce(0, +) }
 
     func writeMembers(to json: inout JSONWriter) {

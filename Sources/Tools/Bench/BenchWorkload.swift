@@ -23,7 +23,6 @@ struct BenchWorkload: Sendable {
         try await forEachKey(BenchKey.key) { try await keyspace.set($0, value(of: $0)) }
     }
 
-    /// Deletes the key that `key` returns for each key number.
     func delete(_ key: @escaping @Sendable (Int) -> GrepvineKey) async throws {
         try await forEachKey(key) { try await keyspace.delete($0) }
     }

@@ -79,7 +79,6 @@ extension GrepvineClient {
 }
 
 extension Invocation {
-    /// Returns the rule that the flags describe.
     fileprivate func prefixRule() throws(CommandError) -> PrefixRule {
         var rule = PrefixRule(validation: values[.anyValue] ? .anyValue : nil)
         if let text = values[.ruleTTL] {

@@ -15,7 +15,6 @@ package struct Console: Sendable {
     /// Registers a closure that the first SIGINT or SIGTERM calls instead of ending the process.
     var onInterrupt: @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in }
 
-    /// Returns the console of the running process.
     package static func process() -> Console {
         Console(
             output: BufferedOutput(descriptor: STDOUT_FILENO),

@@ -2,7 +2,6 @@ import GrepvineDistCore
 
 /// Lays out sentences and tables within a line width, without leaving anything out.
 package struct TextLayout {
-    /// The width of a standard terminal.
     static let standard = TextLayout(width: 80)
     /// One line for each sentence and each row.
     static let wide = TextLayout(width: .max)
@@ -102,6 +101,5 @@ package struct TextLayout {
 }
 
 extension Invocation {
-    /// The layout that `--wide` selects.
     var layout: TextLayout { values.isGiven(.wide) ? .wide : .standard }
 }

@@ -10,7 +10,6 @@ extension Setting {
         option in option.flag.map { (option, flag(of: option, $0)) }
     }
 
-    /// Returns the flag of a grep option.
     package static func grep(_ option: GrepOption) -> Setting {
         guard let entry = grepOptions.first(where: { $0.option === option }) else {
             preconditionFailure("the grep option \(option.name) has no flag")

@@ -15,7 +15,6 @@ package class Setting: Hashable, @unchecked Sendable {
         /// machine differ.
         case hostAndPort(Setting)
         case hostName
-        /// The default is the value of another setting.
         case same(as: Setting)
         /// The default depends on a setting that names a preset.
         case byPreset(Setting, local: String, lan: String, wan: String)
@@ -56,7 +55,6 @@ package class Setting: Hashable, @unchecked Sendable {
     package let kind: SettingKind
     package let defaultValue: DefaultValue
     package let section: Section
-    /// The names of the commands that accept this setting.
     package let commands: [String]
     package let help: String
     /// The `SettingBinding` of a node setting; nil if a command reads it as a `Flag`. Its type

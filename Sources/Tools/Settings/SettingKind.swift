@@ -27,9 +27,7 @@ package indirect enum SettingKind: Hashable, Sendable {
     case host
     /// `host:port`. The port may be omitted if a default is given here.
     case address(port: UInt16?)
-    /// A gossip encryption key.
     case secretKey
-    /// A comma-separated list.
     case list(SettingKind)
     /// A list built by repeating the flag; commas are not separators.
     case repeated(SettingKind)

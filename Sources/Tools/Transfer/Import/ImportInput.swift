@@ -68,7 +68,6 @@ final class ImportInput {
                 + " and copy the keys with `grepvine import --from redis://127.0.0.1:6390`")
     }
 
-    /// Reads a range of a regular file.
     func read(_ range: Range<Int>) throws(CommandError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: range.count)
         var done = 0
