@@ -64,7 +64,6 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     @inlinable
     package func takeAll() -> [Message] { lock.withLock { exchange(&messages, with: []) } }
 
-    /// Whether `close` has been called.
     package var hasClosed: Bool { lock.withLock { isClosed } }
 
     /// Closes the mailbox. Further posts fail, but pending messages can still be drained.

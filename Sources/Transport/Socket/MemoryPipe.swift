@@ -23,7 +23,6 @@ package struct MemoryPipe: Sendable {
     private let wakeup: Wakeup
     private let peerWakeup: Wakeup
 
-    /// Creates both ends of a pipe.
     package static func pair() throws(SocketError) -> (MemoryPipe, MemoryPipe) {
         let (forward, back) = (Channel(), Channel())
         let (first, second) = (try Wakeup(), try Wakeup())

@@ -63,7 +63,6 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    /// The maximum nesting depth of a reply.
     private static let maxReplyDepth = 8
 
     mutating func readCommandReply(depth: Int = 0) throws(MsgpackError) -> CommandReply {

@@ -296,7 +296,6 @@ extension IOBuffer {
         endFrame(mark, header)
     }
 
-    /// Appends a `read` frame for `key`.
     package mutating func appendRead(_ header: FrameHeader, wantsValue: Bool, key: [UInt8]) {
         reserve(FrameHeader.size + ReadMessage.headerSize + key.count)
         let mark = beginFrame()
