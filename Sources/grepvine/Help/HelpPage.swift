@@ -41,7 +41,6 @@ enum HelpPage {
         """
     }
 
-    /// Returns the help page of a command group such as `backup`.
     static func group(_ commands: [Command]) -> String {
         "Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]\n\n" + list(commands) + "\n"
             + commands.prefix(1).flatMap(\.stabilityNote).map { "\n\($0)\n" }.joined()

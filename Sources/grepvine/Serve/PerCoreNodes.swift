@@ -6,7 +6,6 @@ import GrepvineTransport
 /// Implements `serve --cores N`, which runs N nodes in one process with one thread each. The nodes
 /// share a host label, so replicas of a key go to different machines where possible.
 enum PerCoreNodes {
-    /// Returns the configuration of each of `count` nodes.
     static func configurations(_ base: GrepvineServerConfiguration, count: Int) throws(CommandError)
         -> [GrepvineServerConfiguration]
     {

@@ -7,7 +7,6 @@ import GrepvineTransport
 struct ServePlan {
     /// The configuration of the process.
     let base: GrepvineServerConfiguration
-    /// The configuration of each core's node.
     let nodes: [GrepvineServerConfiguration]
     /// The nodes' span sink, not yet started; nil without a trace endpoint.
     let spanExporter: SpanExporter?

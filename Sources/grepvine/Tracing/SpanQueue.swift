@@ -44,7 +44,6 @@ struct SpanQueue {
         return Array(batches[..<count])
     }
 
-    /// Counts the result of an attempt to send `spans` spans.
     mutating func record(_ result: ExportResult, spans: Int, willRetry: Bool) {
         switch result {
         case .accepted(let rejected, _):
