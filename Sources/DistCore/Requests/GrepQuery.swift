@@ -197,7 +197,7 @@ extension GrepQuery {
         .optionalText(\.timeField), .texts(\.fields),
     ]
 
-    /// The bit of each Boolean property in `GrepField.switches`. Bits 6 and 7 hold the target.
+    /// The bit of each Boolean property in `GrepField.switches`. Bits 12 to 14 hold the target.
     package static let switches: [(bit: UInt64, path: GrepField.Path<Bool>)] = [
         (0, \.options.isLiteral), (1, \.options.ignoresCase), (2, \.options.wholeWords),
         (3, \.options.inverted), (4, \.options.endsLinesWithCRLF), (5, \.options.searchesAllOwners),
