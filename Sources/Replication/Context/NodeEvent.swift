@@ -96,7 +96,7 @@ package enum NodeEffect {
     indirect case match(ChangeMatchCommand)
     /// Builds the grep index of a segment. At most one such task is outstanding.
     indirect case index(TrigramIndexTask)
-    /// Run the job on another thread, and report the result as `NodeEvent.compressed`.
+    /// Runs the job on another thread, and reports the result as `NodeEvent.compressed`.
     indirect case compress(CompressionJob)
     /// Performs a long run of a transaction on another thread. At most one is outstanding, and
     /// `NodeEvent.executed` must follow even if it is cancelled.
