@@ -28,7 +28,7 @@ package struct KeyringChangePayload: Hashable, Sendable {
 
     package init?(_ content: ArraySlice<UInt8>) {
         var reader = ByteReader(content)
-        guard let kind = reader.readUInt8(), let isForced = reader.readFlag(),
+        guard let kind = reader.readUInt8(), let isForced = reader.readUInt8(), isForced <= 1,
             let number = reader.readUInt64(), let tag = reader.readUInt64(),
             let keyID = reader.readUInt32(), let rest = reader.read(count: reader.remaining)
         else { return nil }
@@ -45,7 +45,7 @@ package struct KeyringChangePayload: Hashable, Sendable {
         }
         change = KeyringChange(
             operation, expectedVersion: KeyringMetadata.Version(number: number, tag: tag),
-            isForced: isForced)
+            isForced: isForced == 1)
     }
 }
 
@@ -75,11 +75,12 @@ package struct KeyringMaterial: Hashable, Sendable {
         guard let number = reader.readUInt64(),
             let primary = reader.readUInt32().map(KeyID.init(rawValue:))
         else { return nil }
-        let size = GrepvineSecretKey.size
-        let keys = reader.readList(count: reader.remaining / size, upTo: KeyringMetadata.capacity) {
-            $0.read(count: size).flatMap { bytes in GrepvineSecretKey(bytes) }
+        var keys: [GrepvineSecretKey] = []
+        while let key = reader.read(count: GrepvineSecretKey.size).flatMap({ GrepvineSecretKey($0) }
+        ) {
+            keys.append(key)
         }
-        guard let keys, reader.remaining == 0,
+        guard reader.remaining == 0,
             let ring = KeyringMetadata(number: number, keys: keys.map(\.id), primary: primary)
         else { return nil }
         self.init(ring, keys)
