@@ -569,20 +569,20 @@ extension Node {
     /// Delivers the responses that have arrived, and starts the work that is due.
     func stepJobs() {
         for case (let number, let response?) in context.replies.components.take(for: .job) {
-            jobs.receive(response, to: number, context)
+            jobs.receive(response, to: number)
             performJobActions()
         }
         while jobs.resumeDelayed(context) { performJobActions() }
         jobs.pollIfDue(context)
         performJobActions()
         guard jobs.beginStep(access.table, context) else { return }
-        while canAcceptRequests, jobs.issueCommand() { performJobActions() }
+        while canAcceptRequests, jobs.issueCommand(context) { performJobActions() }
         jobs.endStep(context)
         performJobActions()
     }
 
     func performJobActions() {
-        while let action = jobs.takeAction(context) {
+        while let action = jobs.takeAction() {
             switch action {
             case .request(let request, let id, let timeout):
                 handleRequest(request, id, deadline: timeout)

@@ -16,8 +16,8 @@ package enum JobAction {
 /// `RequestOrigin.job`. Their responses are handled at the next wake-up, so a job never runs
 /// inside another component, and clients are served between its steps.
 package struct JobCoordinator {
-    typealias Continuation = (Response, inout JobCoordinator, NodeContext) -> Void
-    typealias Step = (inout JobCoordinator, NodeContext) -> Void
+    typealias Continuation = (Response, inout JobCoordinator) -> Void
+    typealias Step = (inout JobCoordinator) -> Void
 
     enum Output {
         case action(JobAction)
@@ -90,29 +90,27 @@ package struct JobCoordinator {
     private mutating func afterIssuing(_ step: @escaping Step) { outbox.append(.step(step)) }
 
     /// Returns the next action. The node has performed the previous one.
-    package mutating func takeAction(_ context: NodeContext) -> JobAction? {
+    package mutating func takeAction() -> JobAction? {
         while let output = outbox.popFirst() {
             switch output {
             case .action(let action): return action
-            case .step(let step): step(&self, context)
+            case .step(let step): step(&self)
             }
         }
         outbox = []
         return nil
     }
 
-    package mutating func receive(
-        _ response: Response, to number: UInt64, _ context: NodeContext
-    ) {
+    package mutating func receive(_ response: Response, to number: UInt64) {
         guard let continuation = continuations.removeValue(forKey: number) else { return }
-        continuation(response, &self, context)
+        continuation(response, &self)
     }
 
     /// Resumes the earliest delayed work. Returns false if none is due.
     package mutating func resumeDelayed(_ context: NodeContext) -> Bool {
         guard let first = delayed.first, first.due <= context.now.instant else { return false }
         delayed.removeFirst()
-        first.resume(&self, context)
+        first.resume(&self)
         return true
     }
 }
@@ -124,7 +122,7 @@ extension JobCoordinator {
         _ request: JobRequest, by caller: Caller, _ id: RequestID, _ context: NodeContext
     ) {
         let isCreation = if case .create = request { true } else { false }
-        let reply: Completion<JobReport> = { result, jobs, context in
+        let reply: Completion<JobReport> = { result, jobs in
             switch result {
             case .success(let report): jobs.send(report, isCreation: isCreation, to: id, context)
             case .failure(let failure): context.reply(.failure(failure), to: id)
@@ -133,7 +131,7 @@ extension JobCoordinator {
         do throws(GrepvineError) {
             try start(request, by: caller, id, context, then: reply)
         } catch {
-            reply(.failure(error), &self, context)
+            reply(.failure(error), &self)
         }
     }
 
@@ -149,7 +147,7 @@ extension JobCoordinator {
             !$0.isFinished && $0.specification.isRedacted
         }
         guard let next else { return context.reply(.job(report), to: id) }
-        loadQuery(of: report.jobs[next], context) { result, jobs, context in
+        loadQuery(of: report.jobs[next], context) { result, jobs in
             if case .failure(let failure) = result {
                 return context.reply(.failure(isCreation ? failure.indefinite : failure), to: id)
             }
@@ -179,7 +177,7 @@ extension JobCoordinator {
             let owner = try sender.owner(of: specification)
             guard context.requireClusterTime(requestID) else { return }
             context.audit("create \(specification.kind) job \(id)", by: caller)
-            try fixCutoff(of: specification, context) { specification, jobs, context in
+            try fixCutoff(of: specification, context) { specification, jobs in
                 let job = Job(id: id, specification, owner: owner, now: context.now.wall)
                 jobs.create(job, restarts: restarts, by: sender, context, then: reply)
             }
@@ -210,10 +208,10 @@ extension JobCoordinator {
                 }, then: reply)
         case .cutoff:
             guard context.requireClusterTime(requestID) else { return }
-            chooseCutoff(context) { cutoff, jobs, context in
+            chooseCutoff(context) { cutoff, jobs in
                 var report = JobReport(time: context.now.wall)
                 report.cutoff = cutoff
-                reply(.success(report), &jobs, context)
+                reply(.success(report), &jobs)
             }
         }
     }
@@ -230,7 +228,7 @@ extension JobCoordinator {
     ) {
         let unknown = GrepvineError.notApplied(
             .unknownJob, "no job has the ID \(id.prefix(Job.maxNameLength))")
-        guard Job.isValidID(id) else { return finish(.failure(unknown), &self, context) }
+        guard Job.isValidID(id) else { return finish(.failure(unknown), &self) }
         updateRecord(Job.recordName(id), context) {
             (stored: inout Job?, now) throws(GrepvineError) -> (JobReport, hasEnded: Bool) in
             guard var job = stored, caller?.maySee(job) ?? true else { throw unknown }
@@ -239,7 +237,7 @@ extension JobCoordinator {
             stored = job
             let report = JobReport(jobs: [job], lease: lease, time: now)
             return (report, job.isFinished && !wasFinished)
-        } then: { result, jobs, context in
+        } then: { result, jobs in
             if case .success((let report, true)) = result, let job = report.jobs.first {
                 context.log(
                     .info, "job-ended",
@@ -249,7 +247,7 @@ extension JobCoordinator {
                     ])
                 jobs.settleJob(id, as: job, context)
             }
-            jobs.afterIssuing { jobs, context in finish(result.map(\.0), &jobs, context) }
+            jobs.afterIssuing { jobs in finish(result.map(\.0), &jobs) }
         }
     }
 
@@ -258,20 +256,18 @@ extension JobCoordinator {
         then finish: @escaping Completion<JobReport>
     ) {
         readRecord(JobIndex.recordName, context) {
-            (result: Result<JobIndex?, GrepvineError>, jobs, context) in
-            if case .failure(let failure) = result {
-                return finish(.failure(failure), &jobs, context)
-            }
+            (result: Result<JobIndex?, GrepvineError>, jobs) in
+            if case .failure(let failure) = result { return finish(.failure(failure), &jobs) }
             let entries = ((try? result.get())?.entries ?? []).filter {
                 caller.isAdministrator || $0.owner == caller.owner.name
             }
             if let failure = jobs.overload(adding: entries.count) {
-                return finish(.failure(failure), &jobs, context)
+                return finish(.failure(failure), &jobs)
             }
-            jobs.readJobs(entries.map(\.id), context) { result, jobs, context in
+            jobs.readJobs(entries.map(\.id), context) { result, jobs in
                 let time = context.now.wall
                 let visible = result.map { $0.compactMap(\.self).filter(caller.maySee) }
-                finish(visible.map { JobReport(jobs: $0, time: time) }, &jobs, context)
+                finish(visible.map { JobReport(jobs: $0, time: time) }, &jobs)
             }
         }
     }
@@ -295,7 +291,7 @@ extension JobCoordinator {
             else { throw conflict }
             return JobReport(jobs: [stored], time: time)
         }
-        func write(_ jobs: inout JobCoordinator, _ context: NodeContext) {
+        func write(_ jobs: inout JobCoordinator) {
             jobs.updateRecord(name, context) {
                 (stored: inout Job?, now) throws(GrepvineError) -> JobReport in
                 if stored != record, let report = try existing(stored, at: now) {
@@ -305,36 +301,34 @@ extension JobCoordinator {
                 var report = JobReport(jobs: [job], time: now)
                 report.isNew = true
                 return report
-            } then: { result, jobs, context in
+            } then: { result, jobs in
                 jobs.pollSoon(context)
-                finish(result, &jobs, context)
+                finish(result, &jobs)
             }
         }
-        func writeQuery(_ jobs: inout JobCoordinator, _ context: NodeContext) {
-            guard record.specification.isRedacted else { return write(&jobs, context) }
+        func writeQuery(_ jobs: inout JobCoordinator) {
+            guard record.specification.isRedacted else { return write(&jobs) }
             jobs.updateRecord(JobSpecification.recordName(job.id), context) {
                 (stored: inout JobSpecification?, _) throws(GrepvineError) in
                 guard stored?.describesSameWork(as: record) ?? true else { throw conflict }
                 stored = stored ?? job.specification
-            } then: { result, jobs, context in
-                guard case .failure(let failure) = result else { return write(&jobs, context) }
-                finish(.failure(failure.with(.notApplied)), &jobs, context)
+            } then: { result, jobs in
+                guard case .failure(let failure) = result else { return write(&jobs) }
+                finish(.failure(failure.with(.notApplied)), &jobs)
             }
         }
         updateRecord(name, context) {
             (stored: inout Job?, now) throws(GrepvineError) -> JobReport? in
             try existing(stored, at: now)
-        } then: { result, jobs, context in
+        } then: { result, jobs in
             switch result {
-            case .failure(let failure): finish(.failure(failure), &jobs, context)
-            case .success(let report?): finish(.success(report), &jobs, context)
+            case .failure(let failure): finish(.failure(failure), &jobs)
+            case .success(let report?): finish(.success(report), &jobs)
             case .success(nil):
                 jobs.addToIndex(job, isAdministrator: caller.isAdministrator, context) {
-                    result, jobs, context in
-                    guard case .failure(let failure) = result else {
-                        return writeQuery(&jobs, context)
-                    }
-                    finish(.failure(failure.with(.notApplied)), &jobs, context)
+                    result, jobs in
+                    guard case .failure(let failure) = result else { return writeQuery(&jobs) }
+                    finish(.failure(failure.with(.notApplied)), &jobs)
                 }
             }
         }
@@ -357,22 +351,20 @@ extension JobCoordinator {
     /// Continues with a specification whose cutoff, if it needs one, is set and has passed.
     private mutating func fixCutoff(
         of specification: JobSpecification, _ context: NodeContext,
-        then resume: @escaping (JobSpecification, inout JobCoordinator, NodeContext) -> Void
+        then resume: @escaping (JobSpecification, inout JobCoordinator) -> Void
     ) throws(GrepvineError) {
-        guard case .grep(let work) = specification else {
-            return resume(specification, &self, context)
-        }
+        guard case .grep(let work) = specification else { return resume(specification, &self) }
         if let cutoff = work.cutoff {
             guard cutoff <= latestPossibleTimestamp(context) else {
                 throw .notApplied(
                     .badRequest, "the job's cutoff is in the future; nothing was started")
             }
-            return resume(specification, &self, context)
+            return resume(specification, &self)
         }
-        chooseCutoff(context) { cutoff, jobs, context in
+        chooseCutoff(context) { cutoff, jobs in
             var work = work
             work.cutoff = cutoff
-            resume(.grep(work), &jobs, context)
+            resume(.grep(work), &jobs)
         }
     }
 
@@ -385,11 +377,11 @@ extension JobCoordinator {
     /// the commit wait of Spanner (Corbett et al., 2012).
     private mutating func chooseCutoff(
         _ context: NodeContext,
-        then resume: @escaping (HybridTimestamp, inout JobCoordinator, NodeContext) -> Void
+        then resume: @escaping (HybridTimestamp, inout JobCoordinator) -> Void
     ) {
         let cutoff = latestPossibleTimestamp(context)
         let due = context.now.instant + VersionClock.tolerance * 2 + .milliseconds(2)
-        delayed.append((due, { resume(cutoff, &$0, $1) }))
+        delayed.append((due, { resume(cutoff, &$0) }))
     }
 
     private static func validate(_ specification: JobSpecification, id: String, restarts: Bool)
@@ -447,10 +439,7 @@ extension JobIndex: JobRecord {
 
 /// Reading and changing the records of jobs.
 extension JobCoordinator {
-    typealias Completion<Value> = (
-        Result<Value, GrepvineError>, inout JobCoordinator, NodeContext
-    )
-        -> Void
+    typealias Completion<Value> = (Result<Value, GrepvineError>, inout JobCoordinator) -> Void
 
     /// Reads a record, applies `change` and writes the result by compare-and-set if it differs.
     /// After a conflict it starts again, so `change` must tolerate finding its own earlier result.
@@ -460,7 +449,7 @@ extension JobCoordinator {
         then finish: @escaping Completion<Output>
     ) {
         let deadline = deadline ?? context.now.instant + context.timeouts.operation
-        issue(.systemRecord(.read(name: name))) { response, jobs, context in
+        issue(.systemRecord(.read(name: name))) { response, jobs in
             do throws(GrepvineError) {
                 if case .failure(let failure) = response { throw failure }
                 guard case .entry(let entry) = response else {
@@ -469,24 +458,23 @@ extension JobCoordinator {
                 let stored: Record? = try Self.decode(entry, of: name)
                 var record = stored
                 let output = try change(&record, context.now.wall)
-                guard record != stored else { return finish(.success(output), &jobs, context) }
+                guard record != stored else { return finish(.success(output), &jobs) }
                 let write = SystemRecordRequest.write(
                     name: name, value: record?.encoded(), ifVersion: entry?.version,
                     ttl: record?.lifetime, usesReserve: true)
-                jobs.issue(.systemRecord(write)) { response, jobs, context in
+                jobs.issue(.systemRecord(write)) { response, jobs in
                     guard case .failure(let failure) = response else {
-                        return finish(.success(output), &jobs, context)
+                        return finish(.success(output), &jobs)
                     }
                     guard failure.code == .conflict, context.now.instant < deadline else {
-                        return finish(.failure(failure), &jobs, context)
+                        return finish(.failure(failure), &jobs)
                     }
-                    jobs.updateRecord(name, until: deadline, context, change) {
-                        result, jobs, context in
-                        finish(result.mapError { $0.following(failure) }, &jobs, context)
+                    jobs.updateRecord(name, until: deadline, context, change) { result, jobs in
+                        finish(result.mapError { $0.following(failure) }, &jobs)
                     }
                 }
             } catch {
-                finish(.failure(error), &jobs, context)
+                finish(.failure(error), &jobs)
             }
         }
     }
@@ -501,18 +489,18 @@ extension JobCoordinator {
     private mutating func readJobs(
         _ ids: [String], _ context: NodeContext, then finish: @escaping Completion<[Job?]>
     ) {
-        guard !ids.isEmpty else { return finish(.success([]), &self, context) }
+        guard !ids.isEmpty else { return finish(.success([]), &self) }
         var results = [Result<Job?, GrepvineError>](repeating: .success(nil), count: ids.count)
         var remaining = ids.count
         for (index, id) in ids.enumerated() {
             readRecord(Job.recordName(id), context) {
-                (result: Result<Job?, GrepvineError>, jobs, context) in
+                (result: Result<Job?, GrepvineError>, jobs) in
                 (results[index], remaining) = (result, remaining - 1)
                 guard remaining == 0 else { return }
                 for case .failure(let failure) in results {
-                    return finish(.failure(failure), &jobs, context)
+                    return finish(.failure(failure), &jobs)
                 }
-                finish(.success(results.map { try? $0.get() }), &jobs, context)
+                finish(.success(results.map { try? $0.get() }), &jobs)
             }
         }
     }
@@ -523,7 +511,7 @@ extension JobCoordinator {
         of job: Job, _ context: NodeContext, then finish: @escaping Completion<Job>
     ) {
         guard !job.isFinished, case .grep(let work) = job.specification, work.isRedacted else {
-            return finish(.success(job), &self, context)
+            return finish(.success(job), &self)
         }
         updateRecord(
             JobSpecification.recordName(job.id), context,
@@ -552,7 +540,7 @@ extension JobCoordinator {
         guard job?.specification.isRedacted == true else {
             return settleEntry(id, as: job, context)
         }
-        deleteQuery(of: id, context) { result, jobs, context in
+        deleteQuery(of: id, context) { result, jobs in
             if case .success = result { jobs.settleEntry(id, as: job, context) }
         }
     }
@@ -560,17 +548,17 @@ extension JobCoordinator {
     private mutating func settleEntry(_ id: String, as job: Job?, _ context: NodeContext) {
         updateRecord(JobIndex.recordName, context) { (index: inout JobIndex?, now) in
             (index?.settle(id, as: job, now: now) ?? [], index?.unfinished.contains(id) == true)
-        } then: { result, jobs, context in
+        } then: { result, jobs in
             guard case .success((let excess, let isListed)) = result else { return }
             if job == nil, !isListed {
-                jobs.deleteQuery(of: id, context) { _, _, _ in
+                jobs.deleteQuery(of: id, context) { _, _ in
                     // The query of a failed creation expires if it cannot be deleted.
                 }
             }
             for dropped in excess {
                 jobs.updateRecord(Job.recordName(dropped), context) { (job: inout Job?, _) in
                     if job?.isFinished == true { job = nil }
-                } then: { _, _, _ in
+                } then: { _, _ in
                     // A record that could not be deleted expires.
                 }
             }
@@ -633,13 +621,13 @@ extension JobCoordinator {
         }
         (isPolling, nextPoll) = (true, .distantFuture)
         readRecord(JobIndex.recordName, context) {
-            (result: Result<JobIndex?, GrepvineError>, jobs, context) in
+            (result: Result<JobIndex?, GrepvineError>, jobs) in
             guard case .success(let index) = result else {
                 return jobs.endPoll(next: .seconds(1), context)
             }
             let indexed = index?.unfinished ?? []
             let ids = indexed + jobs.unfinished.filter { !indexed.contains($0) }
-            jobs.readJobs(ids, context) { result, jobs, context in
+            jobs.readJobs(ids, context) { result, jobs in
                 guard case .success(let found) = result else {
                     return jobs.endPoll(next: .seconds(1), context)
                 }
@@ -648,7 +636,7 @@ extension JobCoordinator {
                     !$0.isFinished
                 }
                 for job in lost {
-                    jobs.addToIndex(job, isAdministrator: true, context) { _, _, _ in
+                    jobs.addToIndex(job, isAdministrator: true, context) { _, _ in
                         // After a failure, the next poll repeats it.
                     }
                 }
@@ -657,7 +645,7 @@ extension JobCoordinator {
                 for (id, job) in listed where job?.isFinished ?? true {
                     jobs.settleJob(id, as: job, context)
                 }
-                jobs.afterIssuing { jobs, context in jobs.review(listed, context) }
+                jobs.afterIssuing { jobs in jobs.review(listed, context) }
             }
         }
     }
@@ -719,14 +707,14 @@ extension JobCoordinator {
         isClaiming = true
         changeJob(id, for: nil, context) { job, now in
             job.claim(by: worker, token: token, now: now)
-        } then: { result, jobs, context in
+        } then: { result, jobs in
             guard let report = try? result.get(), let lease = report.lease,
                 let job = report.jobs.first
             else {
                 jobs.isClaiming = false
                 return
             }
-            jobs.loadQuery(of: job, context) { result, jobs, context in
+            jobs.loadQuery(of: job, context) { result, jobs in
                 jobs.isClaiming = false
                 guard let job = try? result.get() else { return }
                 jobs.attempt = PartAttempt(lease, of: job, now: start)
@@ -744,7 +732,7 @@ extension JobCoordinator {
         changeJob(job.id, for: nil, context) { job, now in
             if !job.isFinished { _ = job.record(progress, .fail, under: lease, now: now) }
             return nil
-        } then: { _, _, _ in
+        } then: { _, _ in
             // After a failure, the part is claimed again.
         }
     }
@@ -772,7 +760,7 @@ extension JobCoordinator {
     /// Requests more hits, and reports when that is due.
     package mutating func endStep(_ context: NodeContext) {
         guard var attempt = self.attempt.take() else { return }
-        if attempt.ending == nil { fetchHits(for: &attempt) }
+        if attempt.ending == nil { fetchHits(for: &attempt, context) }
         if !attempt.isReporting, attempt.outcome != nil || attempt.nextReport <= context.now.instant
         {
             report(attempt.outcome ?? .checkpoint, of: &attempt, context)
@@ -784,7 +772,7 @@ extension JobCoordinator {
     }
 
     /// Issues the command for the next hit. Returns false if there is none, or the window is full.
-    package mutating func issueCommand() -> Bool {
+    package mutating func issueCommand(_ context: NodeContext) -> Bool {
         guard var attempt = self.attempt.take() else { return false }
         defer { self.attempt = attempt }
         let window = isYielding ? Self.jobWindow.yielding : Self.jobWindow.idle
@@ -793,7 +781,7 @@ extension JobCoordinator {
         else { return false }
         let lease = attempt.lease
         attempt.inFlight += 1
-        issue(.atomic(key, attempt.command(ifVersion: version))) { response, jobs, context in
+        issue(.atomic(key, attempt.command(ifVersion: version))) { response, jobs in
             jobs.handle(response, toChangeOf: key, version, under: lease, context)
         }
         return true
@@ -827,14 +815,14 @@ extension JobCoordinator {
         }
     }
 
-    private mutating func fetchHits(for attempt: inout PartAttempt) {
+    private mutating func fetchHits(for attempt: inout PartAttempt, _ context: NodeContext) {
         guard attempt.search == .unopened || attempt.search == .paused,
             attempt.queue.count < Self.jobWindow.idle
         else { return }
         let request = attempt.stream.map { Request.grepNext(stream: $0) } ?? .grep(attempt.query)
         let lease = attempt.lease
         attempt.search = .fetching
-        attempt.searchRequest = issue(request, timeout: .seconds(600)) { response, jobs, context in
+        attempt.searchRequest = issue(request, timeout: .seconds(600)) { response, jobs in
             guard jobs.attempt?.lease == lease else { return }
             jobs.scheduleAttempt(context)
             let rewrites = jobs.rewrites
@@ -856,7 +844,7 @@ extension JobCoordinator {
         if transition != .checkpoint { attempt.end(with: transition) }
         changeJob(lease.job, for: nil, context) { job, now in
             job.record(progress, transition, under: lease, now: now) ? lease : nil
-        } then: { result, jobs, context in
+        } then: { result, jobs in
             guard transition == .checkpoint else { return jobs.finishAttempt(context) }
             jobs.attempt?.isReporting = false
             jobs.scheduleAttempt(context)
@@ -928,7 +916,7 @@ extension JobCoordinator {
         _ = change(&trial, context.now.wall)
         guard trial != job else { return }
         if own != nil { isClaiming = true }
-        changeJob(job.id, for: nil, context, change) { result, jobs, context in
+        changeJob(job.id, for: nil, context, change) { result, jobs in
             if own != nil { jobs.isClaiming = false }
             guard let lease = try? result.get().lease else { return }
             jobs.compaction = CompactionAttempt(
@@ -959,7 +947,7 @@ extension JobCoordinator {
         changeJob(lease.job, for: nil, context) { job, now in
             job.record(progress, isFinished ? .complete : .checkpoint, under: lease, now: now)
                 ? lease : nil
-        } then: { result, jobs, context in
+        } then: { result, jobs in
             jobs.compaction?.nextReport = context.now.instant + PartAttempt.reportInterval
             switch result {
             case .success(let report): jobs.compaction?.holdsLease = report.lease != nil

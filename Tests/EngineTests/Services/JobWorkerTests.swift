@@ -301,7 +301,7 @@ struct JobWorkerTests {
             node.jobs.updateRecord(JobIndex.recordName, node.context) {
                 (index: inout JobIndex?, _) in
                 index = nil
-            } then: { _, _, _ in
+            } then: { _, _ in
                 isRemoved = true
             }
             node.stepJobs()
@@ -320,14 +320,14 @@ struct JobWorkerTests {
         let context = node.test.node.context
         jobs.updateRecord(JobIndex.recordName, context) { (index: inout JobIndex?, _) in
             index = JobIndex()
-        } then: { result, _, _ in
+        } then: { result, _ in
             if case .failure(let failure) = result { reported = failure }
         }
         let responses: [Response] = [
             .entry(nil), .failure(GrepvineError(.conflict, "lost", isDefinite: isFirstDefinite)),
             .failure(.notApplied(.unavailable, "no quorum")),
         ]
-        for response in responses { jobs.receive(response, to: jobs.lastRequestNumber, context) }
+        for response in responses { jobs.receive(response, to: jobs.lastRequestNumber) }
         #expect(reported?.code == .unavailable && reported?.isDefinite == isFirstDefinite)
     }
 
@@ -336,7 +336,7 @@ struct JobWorkerTests {
         _ = try report(creation())
         _ = try finish()
         let numbers = (1..<JobCoordinator.maxPendingRequests).map { UInt64.max - UInt64($0) }
-        for number in numbers { node.test.node.jobs.continuations[number] = { _, _, _ in } }
+        for number in numbers { node.test.node.jobs.continuations[number] = { _, _ in } }
         #expect(try node.admin.failure(of: .job(.list)) == .overloaded)
         for number in numbers { node.test.node.jobs.continuations[number] = nil }
         #expect(try report(.list).jobs.count == 1)
