@@ -1,21 +1,6 @@
 /// The probable format of a value and the position of its payload, judged by a few bytes.
 struct SerializedLayout {
-    enum Format {
-        case messagePack, pickle, php, igbinary, marshal, java, json
-
-        var serializer: Serializer? {
-            switch self {
-            case .messagePack: .messagePack
-            case .pickle: .pickle
-            case .php, .igbinary: .php
-            case .marshal: .marshal
-            case .java: .java
-            case .json: nil
-            }
-        }
-    }
-
-    let format: Format
+    let format: Serializer
     /// The size of the cache library's header, or 0.
     let start: Int
 
@@ -54,7 +39,7 @@ struct SerializedLayout {
         }
     }
 
-    private static func format(of bytes: UnsafeRawBufferPointer, allowsJSON: Bool) -> Format? {
+    private static func format(of bytes: UnsafeRawBufferPointer, allowsJSON: Bool) -> Serializer? {
         let last = unsafe Unicode.Scalar(bytes[bytes.count - 1])
         switch unsafe (Unicode.Scalar(bytes[0]), Unicode.Scalar(bytes[1])) {
         case ("{", _), ("[", _): return allowsJSON ? .json : nil
@@ -63,7 +48,7 @@ struct SerializedLayout {
             return .messagePack
         case ("\u{4}", "\u{8}"): return .marshal
         case ("\u{ac}", "\u{ed}"): return .java
-        case ("\0", "\0"): return unsafe bytes.begins("\0\0\0\u{2}") ? .igbinary : nil
+        case ("\0", "\0"): return unsafe bytes.begins("\0\0\0\u{2}") ? .php : nil
         case (_, ":"): return last == ";" || last == "}" ? .php : nil
         case _ where last == ";" || last == "}":
             // A session starts with a name, a bar and a type.

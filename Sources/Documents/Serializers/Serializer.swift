@@ -8,6 +8,8 @@ package enum Serializer: Hashable, Sendable {
     case marshal
     /// Java's `ObjectOutputStream`.
     case java
+    /// JSON behind a library's header.
+    case json
 
     /// Returns false if `transcode` is certain not to recognise `bytes`. Takes constant time.
     package static func mayHaveWritten(_ bytes: UnsafeRawBufferPointer) -> Bool {
@@ -23,7 +25,7 @@ package enum Serializer: Hashable, Sendable {
     package static func hasVerbatimStrings(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let layout = unsafe SerializedLayout(of: bytes) else { return false }
         switch layout.format {
-        case .messagePack, .php, .igbinary, .marshal: return true
+        case .messagePack, .php, .marshal: return true
         case .pickle: return unsafe bytes[layout.start] == 0x80 && bytes[layout.start + 1] >= 3
         case .java, .json: return false
         }
@@ -54,8 +56,8 @@ package enum Transcoding: Hashable, Sendable {
     case unrecognized
     /// The value exceeds a limit on depth, work or output.
     case oversized
-    /// Compact JSON in valid UTF-8. The serializer is nil for JSON behind a library's header.
-    case document([UInt8], Serializer?, JSONAnnotations = JSONAnnotations())
+    /// Compact JSON in valid UTF-8.
+    case document([UInt8], Serializer, JSONAnnotations = JSONAnnotations())
 }
 
 package enum TranscodingError: Error { case malformed, oversized }

@@ -14,9 +14,9 @@
 
     package init() {}
 
-    /// Reads a value, as `Serializer.transcode` describes. Returns nil for JSON behind a header.
+    /// Reads a value, as `Serializer.transcode` describes.
     package func read(_ bytes: UnsafeRawBufferPointer, after header: ArraySlice<UInt8>)
-        throws(TranscodingError) -> Serializer?
+        throws(TranscodingError) -> Serializer
     {
         guard let layout = unsafe SerializedLayout(of: bytes) else { throw .malformed }
         let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[layout.start...])
@@ -25,8 +25,9 @@
         switch layout.format {
         case .messagePack: try unsafe read(payload, with: MessagePackReader.self)
         case .pickle: try unsafe read(payload, with: PickleReader.self)
+        case .php where unsafe payload[0] == 0 && payload[1] == 0:
+            try unsafe read(payload, with: IgbinaryReader.self)
         case .php: try unsafe read(payload, with: PHPReader.self)
-        case .igbinary: try unsafe read(payload, with: IgbinaryReader.self)
         case .java: try unsafe read(payload, with: JavaReader.self)
         case .json: try unsafe read(payload, with: JSONPayloadReader.self)
         case .marshal:
@@ -40,7 +41,7 @@
                 root = graph[slot: entry.start]
             }
         }
-        return layout.format.serializer
+        return layout.format
     }
 
     /// Returns the value as JSON, which is valid until the next call.

@@ -183,15 +183,15 @@ extension [UInt8] {
 }
 
 extension GrepEncodings {
-    /// Creates the encoding of a serialized value. Nil stands for JSON behind a library's header.
-    init(_ serializer: Serializer?) {
+    /// Creates the encoding of a serialized value.
+    init(_ serializer: Serializer) {
         switch serializer {
         case .messagePack: self = .messagePack
         case .pickle: self = .pickle
         case .php: self = .php
         case .marshal: self = .marshal
         case .java: self = .java
-        case nil: self = .header
+        case .json: self = .header
         }
     }
 }

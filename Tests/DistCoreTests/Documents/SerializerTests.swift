@@ -28,7 +28,7 @@ struct SerializerTests {
     func realValues() throws {
         for (writer, bytes, expected) in try fixtures() {
             guard
-                case .document(let json, let serializer?, _) = transcode(
+                case .document(let json, let serializer, _) = transcode(
                     bytes, limit: expected.utf8.count)
             else {
                 Issue.record("\(writer) is not a document: \(expected)")
@@ -46,9 +46,9 @@ struct SerializerTests {
     private static let php = #"a:1:{s:1:"a";i:1;}"#
     private static let symfony = "\u{9d}1234\0\0\0\u{4}_"
     private static let rails = "\0\u{11}\u{1}12345678\u{2}\0\0\0v1"
-    private static let headers: [(String, Serializer?)] = [
+    private static let headers: [(String, Serializer)] = [
         (#"{"ct": 1.5, "v": 2}|\#(pickle)"#, .pickle),
-        (#"{"ct": 1.5, "v": 2}|{"\u0061": 1}"#, nil),
+        (#"{"ct": 1.5, "v": 2}|{"\u0061": 1}"#, .json),
         ("md5:0123456789abcdef0123456789abcdef_\(pickle)", .pickle),
         ("msgpack:\u{81}\u{a1}a\u{1}", .messagePack),
         ("\(rails)\u{4}\u{8}{\u{6}:\u{6}ai\u{6}", .marshal),
@@ -59,7 +59,7 @@ struct SerializerTests {
     ]
 
     @Test("a library's header is not part of the document", arguments: headers)
-    func header(_ value: String, _ serializer: Serializer?) {
+    func header(_ value: String, _ serializer: Serializer) {
         #expect(transcode(latin1(value)) == .document(Array(#"{"a":1}"#.utf8), serializer))
     }
 
