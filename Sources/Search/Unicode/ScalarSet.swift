@@ -55,10 +55,7 @@ struct ScalarSet: Hashable, Sendable {
         guard index < ranges.count, ranges[index].lowerBound <= span.upperBound else {
             return .none
         }
-        let coversAll =
-            ranges[index].lowerBound <= span.lowerBound
-            && ranges[index].upperBound >= span.upperBound
-        return coversAll ? .all : .some
+        return span.clamped(to: ranges[index]) == span ? .all : .some
     }
 
     /// Returns the ranges that overlap `span`.

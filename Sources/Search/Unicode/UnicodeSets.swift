@@ -43,7 +43,7 @@ enum UnicodeSets {
     /// Returns the set for `\p{name}`: a general category, binary property or script, optionally
     /// written as `gc=…` or `sc=…`. Case, spaces, hyphens and underscores are ignored.
     static func named(_ name: String) -> ScalarSet? {
-        let normalized = normalized(name)
+        let normalized = String(name.lowercased().filter { $0 != "_" && $0 != " " && $0 != "-" })
         let parts = normalized.split(
             omittingEmptySubsequences: false, whereSeparator: { $0 == "=" || $0 == ":" })
         if parts.count == 2 { return named(String(parts[1]), of: parts[0]) }
@@ -64,10 +64,6 @@ enum UnicodeSets {
         case "sc", "script": UnicodeScripts.set(value)
         default: nil
         }
-    }
-
-    private static func normalized(_ name: String) -> String {
-        String(name.lowercased().filter { $0 != "_" && $0 != " " && $0 != "-" })
     }
 
     private static func categorySet(_ name: String) -> ScalarSet? {
@@ -98,17 +94,9 @@ enum UnicodeSets {
 
     /// The runs of consecutive scalars that have the same general category.
     private static let rangesOfCategory: [Unicode.GeneralCategory: [ClosedRange<UInt32>]] = {
-        var runs: [(range: ClosedRange<UInt32>, category: Unicode.GeneralCategory)] = []
-        for value in spans.flatMap({ Array($0) }) {
-            guard let scalar = Unicode.Scalar(value) else { continue }
-            let category = scalar.properties.generalCategory
-            if let last = runs.last, last.category == category, last.range.upperBound + 1 == value {
-                runs[runs.count - 1].range = last.range.lowerBound...value
-            } else {
-                runs.append((value...value, category))
-            }
-        }
-        return Dictionary(grouping: runs, by: \.category).mapValues { $0.map(\.range) }
+        let scalars: [Unicode.Scalar] = spans.joined().compactMap { Unicode.Scalar($0) }
+        let groups = Dictionary(grouping: scalars) { $0.properties.generalCategory }
+        return groups.mapValues { members in ScalarSet(members.map { $0.value...$0.value }).ranges }
     }()
 
     private static let spans: [ClosedRange<UInt32>] = [
