@@ -220,8 +220,8 @@ let package = Package(
             name: "NodeTestSupport", dependencies: nodeModules + ["GrepvineScripting"],
             path: "Tests/NodeTestSupport", swiftSettings: common),
         tests("Scan", nodeModules + ["NodeTestSupport", "CCompression", "CZlib"]),
-        tests("Engine", nodeModules + ["NodeTestSupport"]),
-        tests("Frontends", nodeModules + ["NodeTestSupport"]),
+        tests("Engine", nodeModules + ["NodeTestSupport", "GrepvineSimulation"]),
+        tests("Frontends", nodeModules + ["NodeTestSupport", "GrepvineSimulation"]),
         tests("Scripting", nodeModules + ["NodeTestSupport", "GrepvineScripting"]),
         tests("Server", nodeModules + ["NodeTestSupport", "GrepvineServer", "Grepvine"]),
         tests(

@@ -1,6 +1,7 @@
 import CMsgpack
 import Glibc
 import GrepvineDistCore
+import GrepvineSimulation
 import GrepvineTransport
 import TestSupport
 import Testing

@@ -9,7 +9,7 @@ extension MemoryUse {
     static func all(of node: Node) -> [MemoryUse] {
         let budget = node.context.budget
         let outboxes = node.peers.all.reduce(0) { $0 + $1.outbox.count }
-        let pending = node.pendingWork.writeBytes + node.reads.bytesHeld
+        let pending = node.writes.bytes + node.reads.bytesHeld
         let journal = node.journalService.journal?.entries.bytes
         let totals = [
             MemoryUse("resident", node.metrics.residentBytes),

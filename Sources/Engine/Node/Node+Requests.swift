@@ -334,7 +334,7 @@ extension Node {
         let clients = 2 * max(context.budget.limit, context.budget.bytes)
         let sizes =
             peers.all.map(\.outbox.count) + [
-                writes.generalPath.bytes + writes.fastPath.bytes, handoff.bytes, tracker.bytes,
+                writes.bytes, handoff.bytes, tracker.bytes,
                 holders.bytes, journalService.journal?.entries.bytes ?? 0,
             ]
         let rest = total - store.statistics.allocatedBytes - clients - peerBuffers

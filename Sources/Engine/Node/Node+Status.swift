@@ -38,6 +38,8 @@ extension Node {
         return health
     }
 
+    package var problem: String? { memoryMonitor.problem(context, replica) }
+
     package var recentReads: ReadCounts { readWindow.recent(of: context.metrics.reads) }
 
     /// Whether any read, write or atomic command is still waiting for its outcome.
@@ -118,30 +120,5 @@ extension Node {
             lowest = min(lowest, HybridTimestamp(rawValue: max(1, timestamp.rawValue) - 1))
         }
         return lowest
-    }
-}
-
-/// The state of the components, for operators and the simulator.
-extension Node {
-    package var problem: String? { memoryMonitor.problem(context, replica) }
-
-    /// The members whose journals a stream of changes has read without a hole since its reader's
-    /// start.
-    package func unbrokenSources(ofStream id: UInt64) -> [NodeID] {
-        let sources = feeds.stream(id)?.sources ?? []
-        return sources.filter { $0.progress?.isFromStart == true }.map(\.node)
-    }
-
-    package var pendingWork: PendingWorkCounts {
-        PendingWorkCounts(
-            writes: writes.count, writeBytes: writes.generalPath.bytes + writes.fastPath.bytes,
-            hints: handoff.count, reads: reads.count,
-            atomicCommands: atomicCommands.count + replica.promises.count,
-            pulls: recovery.pendingCount + replica.moves.dropCount,
-            soughtValues: restorer.pendingCount, exchanges: antiEntropy.inProgressCount,
-            dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
-            grepStreams: greps.streams.count, changeStreams: feeds.count,
-            journalSubscriptions: journalService.subscriptions.count,
-            searches: greps.localSearches.count, keyspaceQueries: keyspaceQueries.pendingCount)
     }
 }

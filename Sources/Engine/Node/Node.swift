@@ -22,14 +22,14 @@ package final class Node {
     // The components. Each changes its own state, the context and the replica, and notifies the
     // others through `context.emit`. Each has a row in `visitComponents`.
 
-    var writes: WritePath
-    var reads: ReadPath
+    package internal(set) var writes: WritePath
+    package internal(set) var reads: ReadPath
     /// Serves Swift clients that contact the owners of a key directly.
     var directClientHandler = DirectClientHandler()
     /// Serves the batched replica requests of peers.
     var peerBatches = PeerBatchHandler()
     /// Runs atomic commands with Paxos (rules C1–C6).
-    var atomicCommands: AtomicCommandCoordinator
+    package internal(set) var atomicCommands: AtomicCommandCoordinator
     /// Runs MULTI blocks, scripts and commands on several keys.
     var transactions = TransactionCoordinator()
     /// Ends the promises and transactions of failed proposers (rule C4).
@@ -52,24 +52,24 @@ package final class Node {
     /// Coordinates greps for clients and searches this node's data (rules G1–G4).
     package var greps = GrepCoordinator()
     /// Keeps the journal of changed keys, and serves it to the coordinators of change feeds.
-    var journalService = JournalService()
+    package internal(set) var journalService = JournalService()
     /// Coordinates the change feeds and followed greps of clients (rules F1–F5).
-    var feeds = FeedCoordinator()
+    package internal(set) var feeds = FeedCoordinator()
     /// Serves requests about jobs, and works on their parts.
     var jobs = JobCoordinator()
     /// Builds the trigram indexes for grep.
     var indexer = SegmentIndexer()
     /// Stores and replays writes that other owners missed (rules H1, H2).
-    var handoff: HintedHandoff
+    package internal(set) var handoff: HintedHandoff
     /// Compares partitions with their other owners and exchanges the differences (rules A1–A3).
-    var antiEntropy: AntiEntropy
+    package internal(set) var antiEntropy: AntiEntropy
     /// Copies partitions from their other owners after this node has lost data (rule R5).
-    var recovery: ReplicaRecovery
+    package internal(set) var recovery: ReplicaRecovery
     /// Fetches the values of witnesses that this node should hold (rules E3, E5).
-    var restorer = ValueRestorer()
+    package internal(set) var restorer = ValueRestorer()
     /// Agrees with the other owners on which tombstones they all hold, and purges those (rules
     /// T1–T5).
-    var tombstoneGC: TombstoneGC
+    package internal(set) var tombstoneGC: TombstoneGC
     /// Compares the wall clocks of the members (docs/design/membership.md).
     var clockSync = ClockSkewMonitor()
     /// Exchanges settings and progress markers with the peers (docs/design/topology.md).

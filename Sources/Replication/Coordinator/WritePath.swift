@@ -21,6 +21,7 @@ package struct WritePath: ~Copyable {
     package init(firstID: UInt64) { fastPath = FastPathRequestQueue(first: firstID) }
 
     package var count: Int { generalPath.count + fastPath.count }
+    package var bytes: Int { generalPath.bytes + fastPath.bytes }
 
     /// Whether the outcome of any write has not been reported yet.
     package var hasWaitingClients: Bool {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineSimulation
 import GrepvineStorage
 import GrepvineTransport
 import Testing
@@ -25,7 +26,7 @@ struct FastPathTests {
         let values = Self.keys.map { "$\($0.count + 9)\r\nvalue of \($0)\r\n" }
         #expect(read == values.joined() + "$-1\r\n")
         #expect(reads[.versionBatch] == 1 && reads[.versionBatchReply] == 1 && reads[.read] == nil)
-        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+        #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
     @Test("a non-owner keeps no state once all owners acknowledge its writes")
@@ -34,7 +35,7 @@ struct FastPathTests {
         let (reply, frames) = cluster.call(Self.keys.map { ["SET", $0, "v"] })
         #expect(reply == String(repeating: "+OK\r\n", count: 30) && frames[.writeBatch] == 2)
         #expect(cluster.value(of: "key1", at: 0) == nil && cluster.value(of: "key1", at: 2) == "v")
-        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+        #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
     @Test("a non-owner reads values from one owner and versions from another")
@@ -49,7 +50,7 @@ struct FastPathTests {
         #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1 && frames[.read] == nil)
         #expect(
             frames[.readBatchReply, default: 0] > 0 && frames[.versionBatchReply, default: 0] > 0)
-        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+        #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
     @Test("a value that arrives before its confirmation is replied through the shared buffer")
@@ -189,7 +190,7 @@ struct FastPathTests {
             let (reply, _) = cluster.call([["GET", "long"], ["GET", "short"]])
             #expect(reply == "$100000\r\n\(long)\r\n$1\r\nv\r\n")
         }
-        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+        #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
     @Test("identical queued reads share one reply")

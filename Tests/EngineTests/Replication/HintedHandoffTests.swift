@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineSimulation
 import GrepvineStorage
 import Testing
 

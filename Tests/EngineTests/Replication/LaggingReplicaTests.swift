@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineSimulation
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -128,7 +129,7 @@ struct LaggingReplicaTests {
         cluster.nodes[0].node.context.peers.all[1].liveness = .suspect
         let (reply, frames) = cluster.call(Self.writes)
         #expect(reply == Self.allOK && frames[.writeBatch] == 2)
-        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+        #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
     @Test("writes that a suspected replica does not acknowledge become hints (H1)")

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineDocuments
+import GrepvineSimulation
 import GrepvineTransport
 import TestSupport
 import Testing

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineSimulation
 import TestSupport
 import Testing
 

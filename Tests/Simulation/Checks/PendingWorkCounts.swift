@@ -1,3 +1,9 @@
+import GrepvineDistCore
+package import GrepvineEngine
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
+
 /// Counts of a node's in-flight work. All drop to zero when clients are idle and peers are
 /// responsive.
 package struct PendingWorkCounts: Hashable, Sendable {
@@ -31,4 +37,27 @@ package struct PendingWorkCounts: Hashable, Sendable {
     package var keyspaceQueries = 0
 
     package static let zero = PendingWorkCounts()
+}
+
+/// The state of a node's components, for the checks and the tests.
+extension Node {
+    /// The members whose journals a stream of changes has read without a hole since its reader's
+    /// start.
+    func unbrokenSources(ofStream id: UInt64) -> [NodeID] {
+        let sources = feeds.stream(id)?.sources ?? []
+        return sources.filter { $0.progress?.isFromStart == true }.map(\.node)
+    }
+
+    package var pendingWork: PendingWorkCounts {
+        PendingWorkCounts(
+            writes: writes.count, writeBytes: writes.bytes,
+            hints: handoff.count, reads: reads.count,
+            atomicCommands: atomicCommands.count + replica.promises.count,
+            pulls: recovery.pendingCount + replica.moves.dropCount,
+            soughtValues: restorer.pendingCount, exchanges: antiEntropy.inProgressCount,
+            dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
+            grepStreams: greps.streams.count, changeStreams: feeds.count,
+            journalSubscriptions: journalService.subscriptions.count,
+            searches: greps.localSearches.count, keyspaceQueries: keyspaceQueries.pendingCount)
+    }
 }
