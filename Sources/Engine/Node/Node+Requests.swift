@@ -229,19 +229,14 @@ extension Node {
     /// Returns true if the node has joined a cluster; otherwise fails the request.
     func requireTopology(_ id: RequestID) -> Bool {
         if context.topology != nil { return true }
-        context.reply(.failure(notReadyFailure), to: id)
-        return false
+        return context.reject(id, notReadyFailure)
     }
 
     func validate(_ key: GrepvineKey, allowingTag: Bool = false, _ id: RequestID) -> Bool {
-        if context.routes.maxOwnerCount == 0 {
-            context.reply(.failure(notReadyFailure), to: id)
-            return false
-        }
+        if context.routes.maxOwnerCount == 0 { return context.reject(id, notReadyFailure) }
         if allowingTag, GrepvineKey.isReadable(key.bytes) { return true }
         guard let failure = context.failure(ofKey: key.bytes) else { return true }
-        context.reply(.failure(failure), to: id)
-        return false
+        return context.reject(id, failure)
     }
 
     var notReadyFailure: GrepvineError {

@@ -472,13 +472,14 @@ extension NodeContext {
     /// to the other members.
     package func requireClusterTime(_ id: RequestID) -> Bool {
         if isSoleOwner { return true }
-        if !time.isKnown {
-            reply(.failure(Self.timeUnknown), to: id)
-        } else if time.skew.exceedsClockTolerance, topology?.members.count != 1 {
-            reply(.failure(clockSkewFailure), to: id)
-        } else {
-            return true
-        }
+        guard time.isKnown else { return reject(id, Self.timeUnknown) }
+        guard time.skew.exceedsClockTolerance, topology?.members.count != 1 else { return true }
+        return reject(id, clockSkewFailure)
+    }
+
+    /// Fails a request that has not passed a check. Returns false, as the result of that check.
+    package func reject(_ id: RequestID, _ failure: GrepvineError) -> Bool {
+        reply(.failure(failure), to: id)
         return false
     }
 
@@ -518,11 +519,9 @@ extension NodeContext {
     }
 
     package func validate(_ value: [UInt8], _ type: GrepvineContentType, _ id: RequestID) -> Bool {
-        let failure =
-            type.isInternal ? Self.reserved(type) : sizeFailure(ofValue: value.count)
-        guard let failure else { return true }
-        reply(.failure(failure), to: id)
-        return false
+        guard !type.isInternal else { return reject(id, Self.reserved(type)) }
+        guard let failure = sizeFailure(ofValue: value.count) else { return true }
+        return reject(id, failure)
     }
 
     /// Validates the version of a client's retry, and replies with a failure if it is invalid. The
@@ -532,13 +531,9 @@ extension NodeContext {
         _ retrying: GrepvineVersion?, keepingExpiry: Bool, _ id: RequestID
     ) -> Bool {
         guard let retrying else { return true }
-        if keepingExpiry {
-            reply(.failure(Self.retryKeepsExpiry), to: id)
-            return false
-        }
-        guard !clock.observe(retrying.clock, at: now.wall) else { return true }
-        reply(.failure(Self.versionAhead(retrying)), to: id)
-        return false
+        if keepingExpiry { return reject(id, Self.retryKeepsExpiry) }
+        if clock.observe(retrying.clock, at: now.wall) { return true }
+        return reject(id, Self.versionAhead(retrying))
     }
 
     /// The failure for a retry under an earlier version that asks to keep the key's expiry. That
