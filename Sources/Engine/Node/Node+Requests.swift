@@ -100,7 +100,10 @@ extension Node {
                 deadline: end, context, replica)
         case .trackedGet(let key, let atLeast):
             guard validate(key, allowingTag: true, id) else { return }
-            startTrackedRead(key, id, atLeast: atLeast ?? written, until: end)
+            tracker.beginRead(of: key, id, now: context.now.instant)
+            reads.read(
+                key, level: .quorum, atLeast: atLeast ?? written, purpose: .trackedGet(id),
+                deadline: end, context, replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             guard validate(key, id), context.validate(value, contentType, id),
                 context.requireClusterTime(id),
@@ -729,14 +732,5 @@ extension Node {
     {
         defer { publishChanges() }
         return tracker.finishOwnWrite(of: key, by: session, response, context)
-    }
-
-    private func startTrackedRead(
-        _ key: GrepvineKey, _ id: RequestID, atLeast: GrepvineVersion, until end: Instant
-    ) {
-        tracker.beginRead(of: key, id, now: context.now.instant)
-        reads.read(
-            key, level: .quorum, atLeast: atLeast, purpose: .trackedGet(id), deadline: end,
-            context, replica)
     }
 }

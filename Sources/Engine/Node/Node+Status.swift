@@ -107,7 +107,7 @@ extension Node {
     /// the purge horizon, and if one replica has already accepted it, anti-entropy copies it to the
     /// rest.
     var watermark: HybridTimestamp {
-        var lowest = max(context.clock.latest, HybridTimestamp(context.now.wall))
+        let latest = max(context.clock.latest, HybridTimestamp(context.now.wall))
         // A ballot is older than the writes that began during its phase 1.
         let oldest = writes.fastPath.indices.filter { !writes.fastPath.isFinished(at: $0) }
             .map { writes.fastPath[$0].version.clock }.min()
@@ -116,9 +116,7 @@ extension Node {
             transactions.lowestBallot,
             replica.promises.lowestTransactionBallot,
         ]
-        for timestamp in timestamps.compactMap({ $0 }) {
-            lowest = min(lowest, HybridTimestamp(rawValue: max(1, timestamp.rawValue) - 1))
-        }
-        return lowest
+        guard let lowest = timestamps.compactMap({ $0 }).min() else { return latest }
+        return min(latest, HybridTimestamp(rawValue: max(1, lowest.rawValue) - 1))
     }
 }

@@ -42,11 +42,8 @@ extension NodeContext {
     package func send<Message: DecodablePeerMessage>(
         _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil
     ) -> Bool {
-        guard node == id else {
-            return send(
-                Message.kind, request, message.encoded(), to: node, deadline: deadline)
-        }
-        return sendToSelf(Message.kind, message, request, deadline: deadline)
+        if node == id { return sendToSelf(Message.kind, message, request, deadline: deadline) }
+        return send(Message.kind, request, message.encoded(), to: node, deadline: deadline)
     }
 
     /// Sends a message that has no body to a peer or to this node.
@@ -71,9 +68,8 @@ extension NodeContext {
     ) -> Bool {
         guard let index = connectedPeer(peer) else { return false }
         let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
-        let header = FrameHeader(
-            kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
-            clock: clock.latest.rawValue, deadline: UInt32(clamping: remaining))
+        var header = header(of: kind, request: request)
+        header.deadline = UInt32(clamping: remaining)
         return peers.all[index].outbox.append(header, body)
     }
 
