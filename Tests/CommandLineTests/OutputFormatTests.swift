@@ -79,6 +79,16 @@ struct OutputFormatTests {
     }
 
     @Test(
+        "get --json names a collection's type, as keys --json does",
+        arguments: [(GrepvineContentType.hash, "hash"), (.list, "list"), (.set, "set")])
+    func collectionEntry(type: GrepvineContentType, name: String) {
+        let entry = StoredEntry(
+            value: [], contentType: type, version: .zero, expiry: nil, mayBeStale: false)
+        let json = String(decoding: EntryFormatter.json(entry, of: "k"), as: UTF8.self)
+        #expect(json.contains(#""type":"\#(name)""#))
+    }
+
+    @Test(
         "base64 matches the RFC 4648 test vectors",
         arguments: [
             ("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="),

@@ -145,8 +145,7 @@ enum EntryFormatter {
         JSONWriter.record { json in
             json.member("key", data: key.bytes)
             json.member("value", data: entry.value)
-            json.member(
-                "type", entry.contentType.isCollection ? "bytes" : entry.contentType.recordName)
+            json.member("type", entry.contentType.recordName)
             json.member("version", "\(entry.version)")
             json.member("expiry", entry.expiry?.milliseconds)
             json.member("may_be_stale", entry.mayBeStale)
