@@ -23,7 +23,7 @@ struct RipgrepJSONEncoder {
         appendRecord("end", hit.key, to: &bytes) { json in
             json.member("binary_offset", hit.binaryOffset)
             json.object("stats") { json in
-                json.object("elapsed") { Self.write(.zero, isSorted: false, to: &$0) }
+                json.member("elapsed", literal: #"{"secs":0,"nanos":0,"human":"0.000000s"}"#)
                 json.member("searches", 1)
                 json.member("searches_with_match", 1)
                 json.member("bytes_searched", 0)
@@ -43,14 +43,14 @@ struct RipgrepJSONEncoder {
                 json.member("complete", summary.isComplete)
                 json.member("cursor", summary.cursor.map { "\($0)" })
                 json.member("deadline_passed", summary.deadlinePassed)
-                json.object("elapsed_total") { Self.write(elapsed, isSorted: true, to: &$0) }
+                json.object("elapsed_total") { Self.write(elapsed, to: &$0) }
                 json.member("limit_reached", summary.limitReached)
                 json.member("missing_partitions", encoding: summary.missing)
                 json.member("reasons", summary.reasonNames)
                 json.object("stats") { json in
                     json.member("bytes_printed", found.printed)
                     json.member("bytes_searched", summary.bytesSearched)
-                    json.object("elapsed") { Self.write(elapsed, isSorted: true, to: &$0) }
+                    json.object("elapsed") { Self.write(elapsed, to: &$0) }
                     json.member("matched_lines", found.matchingLines)
                     json.member("matches", found.matches)
                     json.member("searches", summary.documentsSearched)
@@ -93,21 +93,13 @@ struct RipgrepJSONEncoder {
         }
     }
 
-    /// Writes the JSON fields of a duration. ripgrep sorts them by name only in its summary record,
-    /// which `isSorted` mimics.
-    private static func write(_ time: Duration, isSorted: Bool, to json: inout JSONWriter) {
+    /// Writes the JSON fields of a duration, sorted by name as in ripgrep's summary record.
+    private static func write(_ time: Duration, to json: inout JSONWriter) {
         let (wholeSeconds, rest) = max(0, time.wholeNanoseconds)
             .quotientAndRemainder(dividingBy: 1_000_000_000)
-        let human = "\(seconds(time))s"
-        if isSorted {
-            json.member("human", human)
-            json.member("nanos", rest)
-            json.member("secs", wholeSeconds)
-        } else {
-            json.member("secs", wholeSeconds)
-            json.member("nanos", rest)
-            json.member("human", human)
-        }
+        json.member("human", "\(seconds(time))s")
+        json.member("nanos", rest)
+        json.member("secs", wholeSeconds)
     }
 
     /// Formats `time` in seconds with six decimals.
