@@ -19,21 +19,16 @@ struct LinePrinter {
     }
 
     func print(_ line: GrepHit.Line, of key: GrepvineKey, to bytes: inout [UInt8]) {
-        guard style.showsMatches, !line.matches.isEmpty else {
-            printPrefix(line, key, line.offset, column: nil, to: &bytes)
-            return printText(line.terminatedBytes, line, [], to: &bytes)
+        let matches = style.showsMatches ? line.matches : []
+        guard style.onlyMatching || style.perMatch, !matches.isEmpty else {
+            printPrefix(line, key, line.offset, column: matches.first?.lowerBound, to: &bytes)
+            return printText(line.terminatedBytes, line, matches, to: &bytes)
         }
-        if style.onlyMatching || style.perMatch {
-            for match in line.matches {
-                printPrefix(
-                    line, key, line.offset + match.lowerBound, column: match.lowerBound, to: &bytes)
-                let text = style.onlyMatching ? line.bytes[match] : line.terminatedBytes
-                printText(text, line, [match], to: &bytes)
-            }
-        } else {
-            let column = line.matches.first?.lowerBound
-            printPrefix(line, key, line.offset, column: column, to: &bytes)
-            printText(line.terminatedBytes, line, line.matches, to: &bytes)
+        for match in matches {
+            let column = match.lowerBound
+            printPrefix(line, key, line.offset + column, column: column, to: &bytes)
+            let text = style.onlyMatching ? line.bytes[match] : line.terminatedBytes
+            printText(text, line, [match], to: &bytes)
         }
     }
 
