@@ -31,9 +31,8 @@ package struct RestoreWriter {
                 do throws(GrepvineError) {
                     try await set(key, to: value)
                     return nil
-                } catch {
+                } catch  where isCollection && error.code == .tooLarge {
                     // The limit on a value's size applies only to the elements of an upload.
-                    guard isCollection, error.code == .tooLarge else { throw error }
                 }
             }
             try await upload(value, to: key)
@@ -53,10 +52,7 @@ package struct RestoreWriter {
                 if let failure = await failure(writing: value, to: key) { throw failure }
             }
             return nil
-        } catch {
-            guard [.tooLarge, .permissionDenied, .badRequest].contains(error.code) else {
-                throw error
-            }
+        } catch  where [.tooLarge, .permissionDenied, .badRequest].contains(error.code) {
             return error
         }
     }

@@ -39,12 +39,10 @@ struct JobCalls: Sendable {
 
     /// Returns nil if a job of another user has the ID.
     private func create(_ work: ImportJob, id: String) async throws(GrepvineError) -> Job? {
-        try await retries.run { () throws(GrepvineError) in
-            do throws(GrepvineError) {
-                return try await client.job(.create(.importFile(work), id: id, restarts: true)).job
-            } catch  where error.code == .jobExists {
-                return nil
-            }
+        do {
+            return try await send(.create(.importFile(work), id: id, restarts: true)).job
+        } catch  where error.code == .jobExists {
+            return nil
         }
     }
 
