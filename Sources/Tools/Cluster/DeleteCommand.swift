@@ -119,7 +119,7 @@ struct BulkKeyDeleter {
             do {
                 try await delete(batch, client)
             } catch {
-                for key in batch { record(key, .failure(GrepvineError(callError: error))) }
+                for key in batch { record(GrepvineError(callError: error), for: key) }
             }
         }
     }
@@ -129,24 +129,20 @@ struct BulkKeyDeleter {
     {
         let keyspace = client.bytes.with(consistency: level)
         if let version, let key = keys.first {
-            let receipt = try await keyspace.delete(key, retrying: version)
-            return record(key, .success(receipt.existed))
+            if try await keyspace.delete(key, retrying: version).existed { deleted += 1 }
+            return
         }
         let outcomes = try await keyspace.delete(keys)
         for key in keys {
-            if let receipt = outcomes.receipts[key] { record(key, .success(receipt.existed)) }
-            if let error = outcomes.errors[key] { record(key, .failure(error)) }
+            if outcomes.receipts[key]?.existed == true { deleted += 1 }
+            if let error = outcomes.errors[key] { record(error, for: key) }
         }
     }
 
-    private mutating func record(_ key: GrepvineKey, _ result: Result<Bool, GrepvineError>) {
-        switch result {
-        case .success(let existed): deleted += existed ? 1 : 0
-        case .failure(let failure):
-            let commandError = abortError ?? cluster.commandError(failure)
-            failures.append((key, commandError))
-            if commandError.code == .unreachable { abortError = commandError }
-        }
+    private mutating func record(_ failure: GrepvineError, for key: GrepvineKey) {
+        let commandError = abortError ?? cluster.commandError(failure)
+        failures.append((key, commandError))
+        if commandError.code == .unreachable { abortError = commandError }
     }
 
     /// Prints the number of deleted keys and any failures, and returns the exit code.
