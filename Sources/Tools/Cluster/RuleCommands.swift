@@ -38,12 +38,11 @@ extension Command {
         details: ["Exit code 1 means that there is no such rule.", rolloutHelp]
     ) { invocation in
         let prefix = invocation.arguments[0].bytes
-        let rollout = try await invocation.cluster.use { client -> SettingRollout? in
-            guard try await client.prefixRules()[prefix] != nil else { return nil }
+        let rollout = try await invocation.cluster.use { client in
+            guard try await client.prefixRules()[prefix] != nil else {
+                throw CommandError("no rule for \(GrepvineKey(prefix))", .negative)
+            }
             return try await invocation.change(prefix, to: nil, client)
-        }
-        guard let rollout else {
-            throw CommandError("no rule for \(GrepvineKey(prefix))", .negative)
         }
         return invocation.finish(rollout, "deleted")
     }
