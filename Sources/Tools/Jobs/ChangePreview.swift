@@ -14,19 +14,17 @@ struct ChangePreview {
     private static let maxUnreadableKeys = 100
 
     private let all: Matches
-    private let collections: Matches
+    private var collections = Matches()
     private var unreadableKeys: [GrepvineKey] = []
 
     init(_ work: GrepJob, _ client: GrepvineClient, timeout: Duration?) async throws {
-        let all = try await Self.search(work, client, timeout)
-        var collections = Matches()
+        all = try await Self.search(work, client, timeout)
         // A hit does not include its document's type, so collections take a second search.
         if all.count > 0, work.query.filter.contentType == nil {
             var narrowed = work
             narrowed.query.filter.contentType = .anyCollection
             collections = try await Self.search(narrowed, client, timeout)
         }
-        (self.all, self.collections) = (all, collections)
         guard all.summary.unreadableValues > 0 else { return }
         var listing = work
         listing.query.target = .unreadableValues
@@ -35,17 +33,14 @@ struct ChangePreview {
         listing.query.options = GrepQuery.Options()
         listing.query.filter.jsonPath = nil
         (listing.query.filter.required, listing.query.filter.excluded) = ([], [])
-        unreadableKeys = try await Self.search(
-            listing, client, timeout, keeping: Self.maxUnreadableKeys
-        )
-        .keys
+        let found = try await Self.search(listing, client, timeout, keeping: Self.maxUnreadableKeys)
+        unreadableKeys = found.keys
     }
 
     /// Previews the deletion of the keys that `--db`, `--prefix` and `--glob` select.
     init(selection values: ResolvedSettings, _ client: GrepvineClient) async throws {
-        let all = try await Self.list(values, of: nil, client)
-        let collections = try await Self.list(values, of: GrepvineContentType.anyCollection, client)
-        (self.all, self.collections) = (all, collections)
+        all = try await Self.list(values, of: nil, client)
+        collections = try await Self.list(values, of: GrepvineContentType.anyCollection, client)
     }
 
     var count: Int { all.count }
