@@ -55,8 +55,8 @@ struct LoadReport: Sendable {
 
     /// The lines for standard error: failed paths first, then skipped ones.
     var lines: [String] {
-        var lines = Self.lines("failed", missing + failed.sorted(by: Self.isBefore))
-        lines += Self.lines("skipped", skipped)
+        let sorted = failed.sorted { $0.path.lexicographicallyPrecedes($1.path) }
+        var lines = Self.lines("failed", missing + sorted) + Self.lines("skipped", skipped)
         if let abortError {
             lines.append(
                 "grepvine: \(abortError.message); \(failures.grouped) of"
@@ -64,10 +64,6 @@ struct LoadReport: Sendable {
                     + " not stored")
         }
         return lines
-    }
-
-    private static func isBefore(_ left: RejectedPath, _ right: RejectedPath) -> Bool {
-        left.path.lexicographicallyPrecedes(right.path)
     }
 
     /// Lists the first paths individually and groups the rest by reason, most frequent first.
