@@ -51,6 +51,26 @@ struct ExecTests {
         #expect(exec(commands) == expected)
     }
 
+    @Test(
+        "an invalid command gets Valkey's error, both alone and in a block",
+        arguments: [
+            ("SCAN 0 MATCH", "syntax error"), ("SCAN 0 COUNT 0", "syntax error"),
+            ("SCAN 0 COUNT -1", "syntax error"), ("SCAN x LIKE", "invalid cursor"),
+            ("SCAN 0 COUNT x MATCH", "value is not an integer or out of range"),
+            ("FLUSHDB SYNC ASYNC", "syntax error"), ("FLUSHALL x", "syntax error"),
+            ("PING a b", "wrong number of arguments for 'ping' command"),
+            ("SET k v EX +1", "value is not an integer or out of range"),
+            ("SETEX k +1 v", "value is not an integer or out of range"),
+            ("SETEX k 0 v", "invalid expire time in 'setex' command"),
+            ("SETEX k 9223372036854775807 v", "invalid expire time in 'setex' command"),
+            ("PSETEX k 9223372036854775807 v", "invalid expire time in 'psetex' command"),
+        ])
+    func invalidCommand(command: String, error: String) {
+        let arguments = command.split(separator: " ").map(String.init)
+        #expect(client.complete(arguments) == "-ERR \(error)\r\n")
+        #expect(exec("INCR a;\(command)") == "*2 :1 -ERR \(error) ")
+    }
+
     @Test("SELECT in a block takes effect only if the block runs")
     func select() {
         _ = client.complete(["WATCH", "a"])

@@ -61,7 +61,7 @@ struct RedisConnectionTests {
             ("MSET k v other", "ERR wrong number of arguments for 'mset' command"),
             ("EXPIRE k ten", "ERR value is not an integer"),
             ("EXPIRE k 10 SOON", "ERR Unsupported option SOON"), ("SCAN x", "ERR invalid cursor"),
-            ("SCAN 0 COUNT 0", "ERR value is not an integer"), ("SCAN 0 LIKE", "ERR syntax error"),
+            ("SCAN 0 COUNT 0", "ERR syntax error"), ("SCAN 0 LIKE", "ERR syntax error"),
             ("CONSISTENCY MOST", "ERR syntax error, expected CONSISTENCY"), ("HELLO 4", "NOPROTO"),
             ("HELLO 3 AUTH a b", "WRONGPASS"), ("AUTH secret", "ERR AUTH"),
             ("AUTH nobody secret", "WRONGPASS"), ("AUTH default a b", "ERR syntax error"),

@@ -174,7 +174,10 @@ extension CommandDefinition {
         traits: [.fast, .allowedWhileSubscribed]
     ) {
         (_, arguments) throws(CommandFailure) in
-        arguments.count > 1 ? .bytes(try arguments.copy(1)) : .status("PONG")
+        guard arguments.count <= 2 else {
+            throw .error("ERR wrong number of arguments for 'ping' command")
+        }
+        return arguments.count > 1 ? .bytes(try arguments.copy(1)) : .status("PONG")
     }
 
     package static let echo = multiKey(
@@ -200,25 +203,17 @@ extension CommandDefinition {
         guard let start = NameHashSortKey(cursor: try arguments.copy(1)) else {
             throw .error("ERR invalid cursor")
         }
-        var pageSize = 1000
-        var pattern = [UInt8(ascii: "*")]
-        var type: String?
-        for position in stride(from: 2, to: arguments.count, by: 2) {
-            let value = try arguments.copy(position + 1)
-            switch try arguments.option(position) {
-            case "MATCH": pattern = value
-            case "TYPE": type = String(decoding: value, as: UTF8.self).lowercasedKeyword
-            case "COUNT": pageSize = max(pageSize, try arguments.count(position + 1))
-            default: throw .syntax
-            }
-        }
+        let options = try ScanOptions(arguments.all)
+        let pattern = options.pattern ?? [UInt8(ascii: "*")]
         var found: [CommandReply] = []
         let (names, next) = try transaction.withListing(matching: pattern, for: arguments.name) {
-            $0.page(from: start, count: pageSize)
+            $0.page(from: start, count: max(options.count, 1000))
         }
-        if type != nil { try transaction.prepare(names) }
+        if options.type != nil { try transaction.prepare(names) }
         for key in names {
-            if let type, try transaction.stored(key.bytes)?.contentType.redisName != type {
+            if let type = options.type,
+                try transaction.stored(key.bytes)?.contentType.redisName != type
+            {
                 continue
             }
             found.append(.bytes(transaction.name(of: key)))
@@ -249,11 +244,7 @@ extension CommandDefinition {
             categories: [.keyspace, .write], reach: .flush(allDatabases: allDatabases)
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            for position in 1..<arguments.count {
-                guard ["SYNC", "ASYNC"].contains(try arguments.option(position)) else {
-                    throw .syntax
-                }
-            }
+            try arguments.all.checkFlushOption()
             let database = allDatabases ? nil : transaction.database
             let keys = try transaction.keys(.all(database: database))
             try transaction.prepare(keys)

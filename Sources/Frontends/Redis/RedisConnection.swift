@@ -400,8 +400,10 @@ extension RedisConnection {
 
     /// Converts a TTL argument to an expiry time. Returns nil unless the TTL is a positive integer.
     private func expiry(_ ttl: UnsafeRawBufferPointer, inSeconds: Bool) -> GrepvineTime? {
-        let now = lastInputTime.wall
-        return now.adding(ttl: ttl, inSeconds: inSeconds).flatMap { $0 > now ? $0 : nil }
+        guard let number = Int64(argument: ttl), number > 0 else { return nil }
+        let (span, overflow) = number.multipliedReportingOverflow(by: inSeconds ? 1000 : 1)
+        let (time, carried) = lastInputTime.wall.milliseconds.addingReportingOverflow(span)
+        return overflow || carried ? nil : GrepvineTime(milliseconds: time)
     }
 
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.

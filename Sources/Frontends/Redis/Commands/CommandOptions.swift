@@ -2,17 +2,6 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineTransport
 
-extension GrepvineTime {
-    /// Returns the time at which a TTL that begins now ends. Returns nil if the argument is not an
-    /// integer or the time overflows.
-    func adding(ttl: UnsafeRawBufferPointer, inSeconds: Bool) -> GrepvineTime? {
-        guard let number = Int64(String(decoding: ttl, as: UTF8.self)) else { return nil }
-        let (span, overflow) = number.multipliedReportingOverflow(by: inSeconds ? 1000 : 1)
-        let (time, carried) = milliseconds.addingReportingOverflow(span)
-        return overflow || carried ? nil : GrepvineTime(milliseconds: max(1, time))
-    }
-}
-
 /// The options of an unconditional SET, which does not depend on the current value.
 struct SetOptions {
     /// Index of the argument that holds the value.
@@ -37,5 +26,14 @@ extension String {
     /// The first 256 bytes of an argument, as UTF-8: enough for any option, name or number.
     init(argument: UnsafeRawBufferPointer) {
         self.init(decoding: argument.prefix(256), as: UTF8.self)
+    }
+}
+
+extension Int64 {
+    /// Parses an argument without allocating. As in Valkey, a plus sign or leading zero is invalid.
+    init?(argument: UnsafeRawBufferPointer) {
+        let firstDigit = argument.first { $0 != UInt8(ascii: "-") } ?? 0
+        guard firstDigit > UInt8(ascii: "0") || argument.count == 1 else { return nil }
+        self.init(String(decoding: argument, as: UTF8.self))
     }
 }

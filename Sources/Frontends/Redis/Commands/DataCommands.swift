@@ -21,7 +21,8 @@ enum DataCommands {
         case .type: reading(.type)
         case .expiry(let format): reading(.expiry(format))
         case .set: StringCommands.set
-        case .setWithTTL(let milliseconds): StringCommands.setWithTTL(inSeconds: !milliseconds)
+        case .setWithTTL(let milliseconds):
+            StringCommands.setWithTTL(unit: milliseconds ? "PX" : "EX", command: command.name)
         case .delete:
             submitting {
                 let deletes = PendingCommand(.delete, .existingCount, requestCount: $1.count - 1)

@@ -48,23 +48,11 @@ enum KeyspaceCommands {
         guard let cursor = UInt64(String(decoding: arguments[1], as: UTF8.self)) else {
             throw .error("ERR invalid cursor")
         }
-        guard arguments.count % 2 == 0 else { throw .syntax }
-        var (filter, limit) = (client.keyFilter(for: arguments), 10)
-        for index in stride(from: 2, to: arguments.count, by: 2) {
-            let value = arguments[index + 1]
-            switch String(argument: arguments[index]).uppercasedKeyword {
-            case "MATCH": filter.pattern = Array(value)
-            case "COUNT":
-                guard let count = Int(String(decoding: value, as: UTF8.self)), count > 0 else {
-                    throw .notInteger
-                }
-                limit = min(count, 10_000)
-            case "TYPE":
-                let name = String(decoding: value, as: UTF8.self).lowercasedKeyword
-                filter.kind = GrepvineContentType.kind(redisName: name)
-            default: throw .syntax
-            }
-        }
+        let options = try ScanOptions(ArgumentVector(arguments))
+        let limit = min(options.count, 10_000)
+        var filter = client.keyFilter(for: arguments)
+        filter.pattern = options.pattern
+        if let type = options.type { filter.kind = GrepvineContentType.kind(redisName: type) }
         // The keys of a scoped page are filtered while they are collected.
         let format = ReplyFormat.scanPage(filter.scope == nil ? filter : KeyFilter())
         return try start(KeyScan(format: format, filter: filter, cursor: cursor, limit: limit))
@@ -75,12 +63,10 @@ enum KeyspaceCommands {
         return PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true)
     }
 
-    /// Returns the handler of FLUSHALL or FLUSHDB. The ASYNC and SYNC options are accepted and make
-    /// no difference.
+    /// Returns the handler of FLUSHALL or FLUSHDB.
     private static func flushing(onlyDatabase: Bool) -> RESPCommandSpec.Handler {
         submitting { (_, arguments, _) throws(CommandFailure) in
-            let options = arguments.dropFirst().lazy.map { String(argument: $0).uppercased() }
-            guard options.allSatisfy({ $0 == "SYNC" || $0 == "ASYNC" }) else { throw .syntax }
+            try ArgumentVector(arguments).checkFlushOption()
             return PendingCommand(
                 onlyDatabase ? .flushDatabase : .flush, .commandReply, isBarrier: true)
         }

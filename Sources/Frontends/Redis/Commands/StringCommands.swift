@@ -18,9 +18,7 @@ enum StringCommands {
         guard arguments.count > 3 else { return PendingCommand(.set(SetOptions()), .ok) }
         let unit = String(argument: arguments[3]).uppercasedKeyword
         guard expiryUnits.contains(unit), arguments.count > 4 else { throw .syntax }
-        guard let number = Int64(String(decoding: arguments[4], as: UTF8.self)) else {
-            throw .notInteger
-        }
+        guard let number = Int64(argument: arguments[4]) else { throw .notInteger }
         let time = try ExpiryArgument.time(unit, number, node.now.wall, command: "set")
         guard arguments.count == 5 else { throw .syntax }
         return PendingCommand(.set(SetOptions(expiration: .at(time))), .ok)
@@ -28,15 +26,10 @@ enum StringCommands {
 
     private static let expiryUnits = ["EX", "PX", "EXAT", "PXAT"]
 
-    static func setWithTTL(inSeconds: Bool) -> RESPCommandSpec.Handler {
+    static func setWithTTL(unit: String, command: String) -> RESPCommandSpec.Handler {
         submitting { (_, arguments, node) throws(CommandFailure) in
-            guard let time = node.now.wall.adding(ttl: arguments[2], inSeconds: inSeconds) else {
-                throw .notInteger
-            }
-            guard time > node.now.wall else {
-                let name = String(argument: arguments[0]).lowercasedKeyword
-                throw .error("ERR invalid expire time in '\(name)' command")
-            }
+            guard let number = Int64(argument: arguments[2]) else { throw .notInteger }
+            let time = try ExpiryArgument.time(unit, number, node.now.wall, command: command)
             return PendingCommand(.set(SetOptions(valueIndex: 3, expiration: .at(time))), .ok)
         }
     }
