@@ -153,26 +153,18 @@ extension ClientFilter {
     /// Parses CLIENT LIST [TYPE type] [ID id …].
     init(_ arguments: RESPArguments) throws(CommandFailure) {
         self.init(ids: nil)
-        var index = 2
-        while index < arguments.count {
-            let option = String(decoding: arguments[index].prefix(8), as: UTF8.self)
-                .uppercasedKeyword
-            guard index + 1 < arguments.count, ["ID", "TYPE"].contains(option) else {
-                throw .syntax
-            }
-            guard option == "ID" else {
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            guard index + 1 < arguments.count else { throw .syntax }
+            switch String(argument: arguments[index]).uppercasedKeyword {
+            case "TYPE":
                 type = try Self.clientType(
                     String(decoding: arguments[index + 1].prefix(16), as: UTF8.self))
-                index += 2
-                continue
-            }
-            ids = []
-            index += 1
-            while index < arguments.count {
-                guard let id = UInt64(String(decoding: arguments[index], as: UTF8.self)), id > 0
-                else { throw .error("ERR Invalid client ID") }
-                ids?.append(id)
-                index += 1
+            case "ID":
+                let list = arguments[(index + 1)...]
+                ids = list.map { UInt64(String(decoding: $0, as: UTF8.self)) ?? 0 }
+                guard ids?.contains(0) == false else { throw .error("ERR Invalid client ID") }
+                return
+            default: throw .syntax
             }
         }
     }

@@ -76,29 +76,22 @@ enum TrackingSubcommands {
         var flags: Set<String> = []
 
         init(_ arguments: RESPArguments) throws(CommandFailure) {
-            var index = 3
-            while index < arguments.count {
-                let (option, hasValue) = (
-                    String(argument: arguments[index]).uppercasedKeyword,
-                    index + 1 < arguments.count
-                )
-                index += 1
+            var rest = arguments.dropFirst(3)
+            while let word = rest.popFirst() {
+                let option = String(argument: word).uppercasedKeyword
                 switch option {
-                case "BCAST", "OPTIN", "OPTOUT", "NOLOOP":
-                    flags.insert(option)
-                    continue
-                case "PREFIX" where hasValue: prefixes.append(Array(arguments[index]))
-                case "REDIRECT" where hasValue:
+                case "BCAST", "OPTIN", "OPTOUT", "NOLOOP": flags.insert(option)
+                case "PREFIX" where !rest.isEmpty: prefixes.append(Array(rest.removeFirst()))
+                case "REDIRECT" where !rest.isEmpty:
                     guard redirect == nil else {
                         throw .error("ERR A client can only redirect to a single other client")
                     }
-                    guard let id = Int64(String(argument: arguments[index])) else {
+                    guard let id = Int64(String(argument: rest.removeFirst())) else {
                         throw .notInteger
                     }
                     redirect = UInt64(clamping: id)
                 default: throw .syntax
                 }
-                index += 1
             }
         }
 
