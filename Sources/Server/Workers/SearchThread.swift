@@ -9,10 +9,7 @@ final class SearchThread: @unchecked Sendable {
     // Sendable: only the worker uses `scheduler` and `timer`; other mutable state is shared
     // through mailboxes or guarded by `lock`.
     /// A request to start a search or to produce its next batch.
-    private enum Command: Sendable {
-        case open(SearchTask)
-        case next(UInt64, allowance: Int?)
-    }
+    private typealias Command = @Sendable (inout SearchScheduler) -> Void
 
     private let commands: Mailbox<Command>
     private let reports: Mailbox<SearchResultBatch>
@@ -36,10 +33,12 @@ final class SearchThread: @unchecked Sendable {
     func start(name: String) { worker = WorkerThread("\(name)-search") { self.run() } }
 
     /// Queues a new search. Returns false if the queue is full.
-    func open(_ task: SearchTask) -> Bool { commands.post(.open(task)) }
+    func open(_ task: SearchTask) -> Bool {
+        commands.post { $0.submit(task, now: SystemClock.instant()) }
+    }
 
     func next(_ id: UInt64, allowance: Int?) -> Bool {
-        commands.post(.next(id, allowance: allowance))
+        commands.post { $0.requestBatch(id, allowance: allowance) }
     }
 
     /// Cancels a search, even in the middle of a batch.
@@ -70,20 +69,13 @@ final class SearchThread: @unchecked Sendable {
             // handled before the command that starts its search.
             let cancelled = lock.withLock { exchange(&cancelledIDs, with: []) }
             commands.drain(into: &batch)
-            for command in batch { perform(command) }
+            for command in batch { command(&scheduler) }
             batch.removeAll(keepingCapacity: true)
             for id in cancelled {
                 if let report = scheduler.cancel(id) { _ = reports.post(report) }
             }
             let produced = scheduler.advance(clock: clock, isCancelled: isCancelled)
             for report in produced { _ = reports.post(report) }
-        }
-    }
-
-    private func perform(_ command: Command) {
-        switch command {
-        case .open(let task): scheduler.submit(task, now: SystemClock.instant())
-        case .next(let id, let allowance): scheduler.requestBatch(id, allowance: allowance)
         }
     }
 
