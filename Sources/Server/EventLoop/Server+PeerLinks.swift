@@ -477,8 +477,5 @@ extension GrepvineServer {
 
     /// Returns whether an injected partition separates this node from the peer in either direction.
     /// Connections to and from such a peer are rejected.
-    func isPartitioned(_ peer: NodeID?) -> Bool {
-        guard let peer, let faultFilter else { return false }
-        return faultFilter.injector.isCut(peer)
-    }
+    func isPartitioned(_ peer: NodeID) -> Bool { faultFilter?.injector.isCut(peer) ?? false }
 }

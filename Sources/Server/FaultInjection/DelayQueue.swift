@@ -66,15 +66,12 @@ package struct DelayQueue: Sendable {
 
     private mutating func siftDown() {
         var parent = 0
-        while true {
-            var earliest = parent
-            for child in [2 * parent + 1, 2 * parent + 2]
-            where child < items.count && items[child].isBefore(items[earliest]) {
-                earliest = child
-            }
-            if earliest == parent { return }
-            items.swapAt(parent, earliest)
-            parent = earliest
+        while 2 * parent + 1 < items.count {
+            var child = 2 * parent + 1
+            if child + 1 < items.count, items[child + 1].isBefore(items[child]) { child += 1 }
+            guard items[child].isBefore(items[parent]) else { return }
+            items.swapAt(parent, child)
+            parent = child
         }
     }
 }

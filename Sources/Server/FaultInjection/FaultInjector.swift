@@ -66,13 +66,7 @@ package struct FaultInjector: Sendable {
 
     /// Removes the rules for `peer`, or all rules if `peer` is nil.
     package mutating func heal(_ peer: NodeID?) {
-        guard let peer else {
-            rules = [:]
-            return
-        }
-        for direction in Direction.allCases {
-            rules[Flow(peer: peer, direction: direction)] = nil
-        }
+        rules = peer == nil ? [:] : rules.filter { $0.key.peer != peer }
     }
 
     /// Removes the expired fault rules and returns the peer and direction of each.
