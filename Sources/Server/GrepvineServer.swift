@@ -887,11 +887,9 @@ extension GrepvineServer {
                     + " '\(configuration.cluster)'; start with --cluster \(cluster) or with"
                     + " another directory")
         }
-        var state =
-            persisted?.topology == nil
-            ? PersistedNodeState(
-                id: .derived(cluster: configuration.cluster, name: configuration.name),
-                bootEpoch: 0) : persisted!
+        let id = NodeID.derived(cluster: configuration.cluster, name: configuration.name)
+        var state = PersistedNodeState(id: id, bootEpoch: 0)
+        if let persisted, persisted.topology != nil { state = persisted }
         state.bootEpoch = max((persisted?.bootEpoch ?? 0) + 1, started)
         return state
     }

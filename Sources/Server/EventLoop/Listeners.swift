@@ -13,8 +13,11 @@ struct Listeners {
         _ configuration: GrepvineServerConfiguration
     ) throws(SocketError) -> (Listeners, DatagramSocket) {
         let (rpc, datagrams) = try bindClusterPort(configuration.listenHost, configuration.port)
-        let resp = try listener(configuration.listenHost, configuration.respPort)
-        let http = try listener(configuration.listenHost, configuration.httpPort)
+        func listen(on port: UInt16) throws(SocketError) -> Listener {
+            try Listener(GrepvineAddress(host: configuration.listenHost, port: port))
+        }
+        let resp = try configuration.respPort.map(listen(on:))
+        let http = try configuration.httpPort.map(listen(on:))
         return (Listeners(rpc: rpc, resp: resp, http: http), datagrams)
     }
 
@@ -25,13 +28,6 @@ struct Listeners {
     }
 
     func close() { for (listener, _) in all { listener?.close() } }
-
-    private static func listener(
-        _ host: String, _ port: UInt16?
-    ) throws(SocketError) -> Listener? {
-        guard let port else { return nil }
-        return try Listener(GrepvineAddress(host: host, port: port))
-    }
 
     private static func bindClusterPort(
         _ host: String, _ port: UInt16
