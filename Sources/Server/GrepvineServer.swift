@@ -671,9 +671,9 @@ extension GrepvineServer {
         switch effect {
         case .reply(let response, let id): reply(response, id)
         case .keys(let page, let id):
-            guard let session = sessions[id.session] else { return }
-            session.resp?.deliver(page, id.number, node: node, output: &session.connection.output)
-            markDirty(session)
+            updateSession(id.session) {
+                $0.resp?.deliver(page, id.number, node: node, output: &$0.connection.output)
+            }
         case .message(let message, let client):
             guard let session = sessions[client] else { return }
             session.deliver(message, node.context.budget.shared)
@@ -687,13 +687,9 @@ extension GrepvineServer {
             session.deliver(message)
             finishPush(to: session)
         case .monitorLine(let line, let client):
-            guard let session = sessions[client] else { return }
-            session.resp?.deliver(line: line, output: &session.connection.output)
-            markDirty(session)
+            updateSession(client) { $0.resp?.deliver(line: line, output: &$0.connection.output) }
         case .listKeys(let selection, let id):
-            guard let session = sessions[id.session] else { return }
-            session.find(selection, for: id.number, node: node)
-            markDirty(session)
+            updateSession(id.session) { $0.find(selection, for: id.number, node: node) }
         case .listClients(let filter, let id): listClients(filter, to: id)
         case .disconnect(let filter, let id): disconnect(filter, for: id)
         case .closeSubscriber(let client):
@@ -721,10 +717,7 @@ extension GrepvineServer {
         case .chaos(let request, let id): reply(perform(request), id)
         case .credentials(let task): _ = credentialThread.post { task.run() }
         case .decode(let task, let id): _ = decodeThread.post { (task(), id) }
-        case .resume(let client):
-            guard let session = sessions[client] else { return }
-            session.resume(node.context.budget)
-            markDirty(session)
+        case .resume(let client): updateSession(client) { $0.resume(node.context.budget) }
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
         case .rejoin(let addresses):

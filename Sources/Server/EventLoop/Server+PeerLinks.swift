@@ -408,9 +408,7 @@ extension GrepvineServer {
         case .outgoingDatagram(let address): datagrams.send(item.bytes, to: address)
         case .incomingDatagram(let address): receive(datagram: item.bytes, from: address)
         case .outgoingFrame(let id):
-            guard let session = sessions[id] else { return }
-            session.connection.output.append(item.bytes)
-            markDirty(session)
+            updateSession(id) { $0.connection.output.append(item.bytes) }
         case .incomingFrame(let id):
             guard let session = sessions[id] else { return }
             var frames = IOBuffer()

@@ -204,6 +204,13 @@ extension GrepvineServer {
         dirtySessions.append(session)
     }
 
+    /// Changes a session and marks it dirty, unless it has been closed.
+    func updateSession(_ id: UInt64, _ change: (ServerSession) -> Void) {
+        guard let session = sessions[id] else { return }
+        change(session)
+        markDirty(session)
+    }
+
     /// Sends a session's pending output and updates its poll interest.
     func flush(_ session: ServerSession) {
         session.isDirty = false
