@@ -193,7 +193,8 @@ extension GrepvineServer {
         }
     }
 
-    private func handleLinkFailure(_ id: NodeID) {
+    /// Schedules a reconnect after an outbound connection failed, broke or was rejected.
+    func handleLinkFailure(_ id: NodeID) {
         links[id]?.recordFailure(now: now.instant)
         nextLinkDeadline = min(nextLinkDeadline, links[id]?.deadline ?? .distantFuture)
         node.handle(.linkDown(id), at: now)
@@ -222,12 +223,6 @@ extension GrepvineServer {
         links[link.peer]?.source = nil
         links[link.peer]?.failures = 0
         links[link.peer]?.deadline = .distantFuture
-    }
-
-    /// Schedules a reconnect after an outbound connection broke or was rejected.
-    func handleLinkClosed(_ link: OutboundPeerSession, didTimeOut: Bool) {
-        links[link.peer]?.usesSmallPackets = didTimeOut
-        handleLinkFailure(link.peer)
     }
 }
 

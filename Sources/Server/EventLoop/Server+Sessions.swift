@@ -292,7 +292,8 @@ extension GrepvineServer {
         if session.isPeer { peerSessionCount -= 1 }
         releaseOverflowSlot(session)
         if let link = session.link {
-            handleLinkClosed(link, didTimeOut: session.connection.didTimeOut)
+            links[link.peer]?.usesSmallPackets = session.connection.didTimeOut
+            handleLinkFailure(link.peer)
         } else {
             commandLog.forget(session.id)
             session.release(node: node)
