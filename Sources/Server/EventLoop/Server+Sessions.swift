@@ -247,18 +247,15 @@ extension GrepvineServer {
             } else if session.isClosing && !session.isWaiting {
                 return beginLingeringClose(session)
             }
+        case .withheld where session.connection.isOverOutputLimit,
+            .wouldBlock where session.connection.isOverOutputLimit:
+            return disconnectSlow(session, "output-limit")
         case .withheld:
             session.stalledOutput = nil
-            if session.connection.isOverOutputLimit {
-                return disconnectSlow(session, "output-limit")
-            }
             if session.canResume { enqueue(session, in: &runnableSessions) }
         case .wouldBlock:
             if session.memory.shared > 0 { enlargeSocket(of: session) }
             session.stalledOutput = session.stalledOutput ?? (now.instant, session.progress)
-            if session.connection.isOverOutputLimit {
-                return disconnectSlow(session, "output-limit")
-            }
         case .failed: return closeSession(session)
         }
         updateInterest(session, wantsToWrite: outcome == .wouldBlock)
