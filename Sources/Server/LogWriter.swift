@@ -78,16 +78,13 @@ package struct LogWriter: Sendable {
     }
 
     private func emit(_ event: LogEvent, at time: GrepvineTime) {
-        var line =
+        let text =
             switch format {
             case .text: LogLineFormatter.text(event, node: node, at: time)
             case .json:
                 LogLineFormatter.json(event, node: node, at: time, limit: Self.maxLineLength - 1)
             }
-        if line.count >= Self.maxLineLength {
-            line.removeLast(line.count - Self.maxLineLength + 1)
-        }
-        line.append(UInt8(ascii: "\n"))
+        let line = Array(text.prefix(Self.maxLineLength - 1)) + [UInt8(ascii: "\n")]
         // A failed write is ignored, because there is nowhere to report it.
         _ = line.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
     }

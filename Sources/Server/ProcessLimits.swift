@@ -81,11 +81,9 @@ package struct ProcessLimits {
     private func group(of controller: Substring) -> [Substring]? {
         for line in lines(of: "/proc/self/cgroup") {
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard fields.count == 3,
-                fields[1].split(separator: ",", omittingEmptySubsequences: false).contains(
-                    controller)
-            else { continue }
-            return fields[2].split(separator: "/")
+            guard fields.count == 3 else { continue }
+            let controllers = fields[1].split(separator: ",", omittingEmptySubsequences: false)
+            if controllers.contains(controller) { return fields[2].split(separator: "/") }
         }
         return nil
     }

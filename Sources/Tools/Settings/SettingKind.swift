@@ -160,8 +160,7 @@ package indirect enum SettingKind: Hashable, Sendable {
 extension StringProtocol {
     /// The string without leading and trailing whitespace.
     package var trimmed: String {
-        var rest = self[...]
-        while rest.first?.isWhitespace == true { rest = rest.dropFirst() }
+        var rest = drop(while: \.isWhitespace)
         while rest.last?.isWhitespace == true { rest = rest.dropLast() }
         return String(rest)
     }
