@@ -36,7 +36,6 @@ package struct SearchScheduler {
     private struct SharedScan {
         var task: SearchTask
         var subscribers: [UInt64]
-        var hasStarted = false
         /// The first batch, which every subscriber receives. Nil until it is ready.
         var firstReport: SearchResultBatch?
         var workTime = Duration.zero
@@ -112,11 +111,10 @@ package struct SearchScheduler {
     /// snapshot; returns false otherwise. A scan that has not started adopts the snapshot of the
     /// task that joined last.
     private mutating func join(_ scanID: UInt64, _ task: SearchTask) -> Bool {
-        guard let scan = scans[scanID], !scan.hasStarted || task.mayJoin(scan.task)
-        else {
-            return false
-        }
-        if !scan.hasStarted { scans[scanID]?.task = task }
+        guard let scan = scans[scanID] else { return false }
+        let hasStarted = scanStates[scanID] != nil
+        guard !hasStarted || task.mayJoin(scan.task) else { return false }
+        if !hasStarted { scans[scanID]?.task = task }
         scans[scanID]?.subscribers.append(task.id)
         return true
     }
@@ -196,14 +194,12 @@ package struct SearchScheduler {
     /// Returns empty progress reports for searches that have waited a time slice for their turn,
     /// because the coordinator treats silence as a failure.
     private mutating func heartbeats(now: Instant) -> [SearchResultBatch] {
-        order.filter { id in
+        let overdue = order.filter { id in
             subscribers[id].map { $0.hasCredit && $0.lastReportTime + Self.timeSlice <= now }
                 ?? false
-        }.map { id in
-            spendCredit(id)
-            subscribers[id]?.lastReportTime = now
-            return SearchResultBatch(id: id, state: .inProgress)
         }
+        for id in overdue { subscribers[id]?.lastReportTime = now }
+        return overdue.map { progressReport(for: $0) }
     }
 }
 
@@ -217,9 +213,10 @@ extension SearchScheduler {
         if let front = scans[subscriber.scan]?.predecessor, let scan = scans[front],
             scan.firstReport == nil
         {
-            return runSlice(on: front, clock, isCancelled) + progressReports(subscriber.scan)
+            let reports = runSlice(on: front, clock, isCancelled)
+            return reports + waiting(for: subscriber.scan).map { progressReport(for: $0) }
         }
-        if scans[subscriber.scan]?.firstReport != nil { return fork(id) }
+        if scans[subscriber.scan]?.firstReport != nil { return [fork(id)] }
         return runSlice(on: subscriber.scan, clock, isCancelled)
     }
 
@@ -265,32 +262,29 @@ extension SearchScheduler {
             },
             shouldYield: { clock() >= sliceEnd })
         scans[scanID]?.workTime += clock() - start
-        scans[scanID]?.hasStarted = true
         scanStates[scanID] = search
         guard !report.hits.isEmpty || report.state.isFinal || report.neededBytes > 0 else {
-            return progressReports(scanID)
+            return waiting(for: scanID).map { progressReport(for: $0) }
         }
         report.work.nanoseconds = 0
         scans[scanID]?.firstReport = report
-        return waiting(scan).flatMap { fork($0) }
+        return waiting(for: scanID).map { fork($0) }
     }
 
-    /// Returns an empty progress report for each search that shares the scan and has flow control
-    /// credit for another batch. Each report spends one credit.
-    private mutating func progressReports(_ scanID: UInt64) -> [SearchResultBatch] {
-        (scans[scanID].map(waiting) ?? []).map {
-            spendCredit($0)
-            return SearchResultBatch(id: $0, state: .inProgress)
-        }
+    /// Returns an empty report, which spends one credit.
+    private mutating func progressReport(for id: UInt64) -> SearchResultBatch {
+        spendCredit(id)
+        return SearchResultBatch(id: id, state: .inProgress)
     }
 
-    private func waiting(_ scan: SharedScan) -> [UInt64] {
-        scan.subscribers.filter { subscribers[$0]?.hasCredit == true }
+    /// The searches that share a scan and have credit for another batch.
+    private func waiting(for scanID: UInt64) -> [UInt64] {
+        scans[scanID]?.subscribers.filter { subscribers[$0]?.hasCredit == true } ?? []
     }
 
     /// Gives a search its own copy of the scan that it shared with identical searches, and delivers
     /// the first batch of hits.
-    private mutating func fork(_ id: UInt64) -> [SearchResultBatch] {
+    private mutating func fork(_ id: UInt64) -> SearchResultBatch {
         guard let subscriber = subscribers[id], let scan = scans[subscriber.scan],
             let firstReport = scan.firstReport
         else { invariantFailure(rule: "G3", "search \(id) leaves its scan before the first hits") }
@@ -299,7 +293,7 @@ extension SearchScheduler {
         }
         subscribers[id]?.isForked = true
         subscribers[id]?.workTime = scan.workTime
-        return [deliver(firstReport, to: id)]
+        return deliver(firstReport, to: id)
     }
 
     private mutating func resume(
