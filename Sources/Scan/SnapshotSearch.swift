@@ -173,7 +173,7 @@ package struct SnapshotSearch {
                 if scanner.scope.contains(record) {
                     scanner.work.scannedBytes += UInt64(record.originalSize)
                     if !record.holdsElements { scanner.work.documents += 1 }
-                    search(record, into: &batch)
+                    if search(record, into: &batch.hits) { finishHit(of: record, in: &batch) }
                 }
                 if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             }
@@ -289,65 +289,57 @@ package struct SnapshotSearch {
         let record = match.record
         // A task that joined a shared scan may have a later time than the scan.
         if let expiry = record.expiry, expiry <= task.time { return true }
-        let wasScanned = task.query.requiresMatchingLine
+        let isHit: Bool
         if let forms = match.forms {
-            search(record, forms: forms, into: &batch)
+            isHit = search(record, forms: forms, into: &batch.hits)
         } else if !match.encodings.isEmpty {
-            if scanner.appendHit(of: match, after: task.position(for: record), to: &batch.hits) {
-                finishHit(of: record, in: &batch)
-            }
+            isHit = scanner.appendHit(of: match, after: task.position(for: record), to: &batch.hits)
         } else if record.holdsElements {
             let needsBudget = record.contentType.isChunked && scanner.countsChunksWhenSearched
             guard !needsBudget || scanner.hasBudgetLeft() else { return false }
-            if scanner.searchCollection(
-                record, for: task, wasScanned: wasScanned, into: &batch.hits)
-            {
-                finishHit(of: record, in: &batch)
-            }
+            isHit = scanner.searchCollection(
+                record, for: task, wasScanned: task.query.requiresMatchingLine, into: &batch.hits)
         } else {
-            // The value is decompressed only if the hit depends on it.
-            var text: UnsafeRawBufferPointer?
-            if task.query.binary != .text { text = scanner.text(of: record) }
-            if scanner.countsLines,
-                scanner.matcher.needsOnlyLineCount(text ?? .init(start: nil, count: 0))
-            {
-                batch.hits.append(
-                    key: record.key, version: record.version, matchingLines: match.lineCount)
-                finishHit(of: record, in: &batch)
-                return true
-            }
-            guard let value = text ?? scanner.text(of: record) else { return true }
-            if match.isOneLine, task.query.output == .lines, task.position(for: record) == nil {
-                scanner.matcher.appendHit(
-                    ofLine: value, key: record.key, version: record.version, to: &batch.hits)
-                guard !scanner.matcher.isStopped else {
-                    batch.hits.removeLast()
-                    return true
-                }
-                finishHit(of: record, in: &batch)
-                return true
-            }
-            let isHit = scanner.matcher.search(
-                value.bytes, key: record.key, version: record.version,
-                after: task.position(for: record),
-                hasPassedFilter: true, into: &batch.hits)
-            if isHit { finishHit(of: record, in: &batch) }
+            isHit = appendHit(ofString: match, to: &batch.hits)
         }
+        if isHit { finishHit(of: record, in: &batch) }
         return true
     }
 
-    /// Searches a document and adds its hit, if it has one and the search was not stopped.
+    private mutating func appendHit(ofString match: MatchedDocument, to hits: inout HitList) -> Bool
+    {
+        let record = match.record
+        // The value is decompressed only if the hit depends on it.
+        let text = task.query.binary == .text ? nil : scanner.text(of: record)
+        if scanner.countsLines,
+            scanner.matcher.needsOnlyLineCount(text ?? .init(start: nil, count: 0))
+        {
+            hits.append(key: record.key, version: record.version, matchingLines: match.lineCount)
+            return true
+        }
+        guard let value = text ?? scanner.text(of: record) else { return false }
+        let position = task.position(for: record)
+        guard match.isOneLine, task.query.output == .lines, position == nil else {
+            return scanner.matcher.search(
+                value.bytes, key: record.key, version: record.version, after: position,
+                hasPassedFilter: true, into: &hits)
+        }
+        scanner.matcher.appendHit(
+            ofLine: value, key: record.key, version: record.version, to: &hits)
+        if scanner.matcher.isStopped { hits.removeLast() }
+        return !scanner.matcher.isStopped
+    }
+
+    /// Appends a document's hit. Returns false if it has none or the search was stopped.
     private mutating func search(
-        _ record: RecordView, forms: ValueForms? = nil, into batch: inout Batch
-    ) {
-        let isHit =
-            if record.holdsElements, task.query.target != .keys {
-                scanner.searchCollection(record, for: task, wasScanned: false, into: &batch.hits)
-            } else if let value = scanner.text(of: record) {
-                scanner.matcher.search(
-                    value: value, forms: forms, key: record.key, version: record.version,
-                    after: task.position(for: record), into: &batch.hits)
-            } else { false }
-        if isHit { finishHit(of: record, in: &batch) }
+        _ record: RecordView, forms: ValueForms? = nil, into hits: inout HitList
+    ) -> Bool {
+        if record.holdsElements, task.query.target != .keys {
+            return scanner.searchCollection(record, for: task, wasScanned: false, into: &hits)
+        }
+        guard let value = scanner.text(of: record) else { return false }
+        return scanner.matcher.search(
+            value: value, forms: forms, key: record.key, version: record.version,
+            after: task.position(for: record), into: &hits)
     }
 }
