@@ -125,17 +125,12 @@ extension FollowerScheduler {
         guard unreported.isEmpty else { return }
         hasBacklog = false
         let offsets = journal.oldest..<journal.head
-        var next: (task: UInt64, offset: UInt64)?
-        for follower in followers where !follower.isUpToDate && follower.isReady(at: offsets) {
-            let turn = (follower.task, follower.position)
-            if next.map({ turn < $0 }) ?? true { next = turn }
-        }
-        if let next { startTask(at: next.offset, forUpToDate: false, journal, context, replica) }
-        var start = UInt64.max
-        for follower in followers where follower.isUpToDate && follower.isReady(at: offsets) {
-            start = min(start, follower.position)
-        }
-        if start < .max { startTask(at: start, forUpToDate: true, journal, context, replica) }
+        let next = followers.lazy.filter { !$0.isUpToDate && $0.isReady(at: offsets) }
+            .min { ($0.task, $0.position) < ($1.task, $1.position) }
+        if let next { startTask(at: next.position, forUpToDate: false, journal, context, replica) }
+        let first = followers.lazy.filter { $0.isUpToDate && $0.isReady(at: offsets) }
+            .min { $0.position < $1.position }
+        if let first { startTask(at: first.position, forUpToDate: true, journal, context, replica) }
     }
 
     /// Starts a task for the followers that are ready and whose position it contains. Up-to-date
@@ -271,11 +266,7 @@ extension FollowerScheduler {
         var isFinished = true
         for index in followers.indices
         where followers[index].isInTask && followers[index].task == task.id {
-            guard !followers[index].isPending else {
-                isFinished = false
-                continue
-            }
-            finish(task, of: index)
+            if followers[index].isPending { isFinished = false } else { finish(task, of: index) }
         }
         unreported.removeAll { $0 == task.id }
         if isFinished { tasks.removeAll { $0.id == task.id } }
@@ -283,16 +274,13 @@ extension FollowerScheduler {
     }
 
     private func entries(of outcome: ChangeMatchOutcome) -> [Entry] {
-        var found: [Entry] = []
-        for (number, offset) in outcome.positions.enumerated() {
-            found.append(
-                Entry(next: offset + 1, content: .hit(PackedHit(number, of: outcome.hits))))
+        let hits = outcome.positions.enumerated().map { number, offset in
+            Entry(next: offset + 1, content: .hit(PackedHit(number, of: outcome.hits)))
         }
-        for notice in outcome.unsearched {
-            let content = Entry.Content.unsearched(notice.key, notice.version)
-            found.append(Entry(next: notice.position + 1, content: content))
+        let notices = outcome.unsearched.map {
+            Entry(next: $0.position + 1, content: .unsearched($0.key, $0.version))
         }
-        return found
+        return hits + notices
     }
 
     /// Buffers a follower's hits and the notices that concern it, and advances it past them.
