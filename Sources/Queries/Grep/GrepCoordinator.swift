@@ -531,8 +531,7 @@ extension GrepCoordinator {
             let hedges = stream.fanOut.replacements(
                 for: index, excluding: slow.map { stream.shares[$0].owner },
                 ranking(cost: stream.cost, context, replica))
-            guard let hedges, !hedges.isEmpty else { continue }
-            guard hedging.budget.tryAcquire() else { continue }
+            guard let hedges, !hedges.isEmpty, hedging.budget.tryAcquire() else { continue }
             context.metrics.grep.hedges += 1
             hedging.markSlow(stream.shares[index].owner, now: now)
             stream.sources[index].wasHedged = true
@@ -764,7 +763,7 @@ extension GrepCoordinator {
             ? ownGrep?.root.span?.child(PeerMessageKind.searchSpanName)
             : context.keepServerSpan()
         span?.set("grepvine.partitions", partitions.count)
-        localSearches[id] = GrepCoordinator.LocalSearch(
+        localSearches[id] = LocalSearch(
             peer: peer, request: request, skipped: skipped, lastUse: context.now.instant, span: span
         )
         context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
@@ -856,8 +855,7 @@ extension GrepCoordinator {
     package mutating func handleGrepCancel(
         _ request: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
-        guard let id = localSearchID(of: peer, request: request) else { return }
-        closeSearch(id, context)
+        if let id = localSearchID(of: peer, request: request) { closeSearch(id, context) }
     }
 
     mutating func closeSearch(_ id: LocalSearchID, _ context: NodeContext) {
@@ -875,11 +873,8 @@ extension GrepCoordinator {
         if let corrupt = report.corruptSegment { replica.salvage(corrupt, context) }
         let id = LocalSearchID(report.id)
         guard !report.isCancelled, let search = localSearches[id] else { return }
-        guard search.isBatchRequested else {
-            localSearches[id]?.prefetched = report
-            return
-        }
-        deliver(report, context)
+        if search.isBatchRequested { return deliver(report, context) }
+        localSearches[id]?.prefetched = report
     }
 
     private mutating func deliver(_ report: SearchResultBatch, _ context: NodeContext) {
