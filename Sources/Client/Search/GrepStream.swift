@@ -113,10 +113,7 @@ private final class GrepExecution: AsyncIteratorProtocol {
                 session?.record(hit)
                 return .hit(hit)
             }
-            if let last = summary {
-                summary = nil
-                return .summary(last)
-            }
+            if let last = summary.take() { return .summary(last) }
             if case .ended = state { return nil }
             if case .unopened = state { operation = client.startOperation(.grep) }
             do {
