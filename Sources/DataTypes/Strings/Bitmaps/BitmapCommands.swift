@@ -30,12 +30,9 @@ extension AtomicCommand {
         .reads("bitcount", -2, "bitmap", "Counts the set bits in a string or in a range of it.") {
             (value, arguments, _) throws(CommandFailure) in
             // As in Redis, validate the arguments before checking the key's type.
-            if arguments.count > 1 { _ = try bitRange(arguments, 1, of: 0) }
+            _ = try bitRange(arguments, 1, of: 0)
             let bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
-            let range =
-                arguments.count > 1
-                ? try bitRange(arguments, 1, of: bitmap.count) : 0..<bitmap.count
-            return .count(bitmap.countSetBits(in: range))
+            return .count(bitmap.countSetBits(in: try bitRange(arguments, 1, of: bitmap.count)))
         },
         .reads(
             "bitpos", -3, "bitmap",
@@ -44,12 +41,10 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             let bit = try arguments.integer(1)
             guard bit == 0 || bit == 1 else { throw .error("ERR The bit argument must be 1 or 0.") }
-            if arguments.count > 2 { _ = try bitRange(arguments, 2, of: 0) }
+            _ = try bitRange(arguments, 2, of: 0)
             guard let stored = try stringValue(value) else { return .integer(bit == 0 ? 0 : -1) }
             let bitmap = Bitmap(stored.bytes)
-            let range =
-                arguments.count > 2
-                ? try bitRange(arguments, 2, of: bitmap.count) : 0..<bitmap.count
+            let range = try bitRange(arguments, 2, of: bitmap.count)
             if let offset = bitmap.first(UInt64(bit), in: range) { return .count(offset) }
             // Without an end argument, the string counts as padded with zero bits on the right.
             let isOpen = arguments.count < 4 && bit == 0 && !range.isEmpty
@@ -88,19 +83,15 @@ extension AtomicCommand {
     }
 
     /// Parses `START [END [BYTE | BIT]]` at `index` into a range of bit offsets within `count`
-    /// bits.
+    /// bits. Without these arguments, the range has all bits.
     private static func bitRange(
         _ arguments: CommandArguments, _ index: Int, of count: Int
     ) throws(CommandFailure) -> Range<Int> {
+        guard arguments.count > index else { return 0..<count }
         guard arguments.count <= index + 3 else { throw .syntax }
-        var unit = 8
-        if arguments.count == index + 3 {
-            switch try arguments.option(index + 2) {
-            case "BYTE": break
-            case "BIT": unit = 1
-            default: throw .syntax
-            }
-        }
+        let unitName = arguments.count == index + 3 ? try arguments.option(index + 2) : "BYTE"
+        guard unitName == "BYTE" || unitName == "BIT" else { throw .syntax }
+        let unit = unitName == "BYTE" ? 8 : 1
         let first = try arguments.integer(index)
         let last = arguments.count > index + 1 ? try arguments.integer(index + 1) : -1
         let range = clampedRange(first, last, of: count / unit)
