@@ -19,10 +19,8 @@ extension TransactionContext {
         }
         try transaction.prepare(arguments.copies(from: 2).map { GrepvineKey($0) })
         try transaction.prepare(inputs: arguments.copies(from: 3))
-        var values: [[UInt8]] = []
-        for key in arguments.copies(from: 3) {
-            values.append(
-                try AtomicCommand.stringValue(try transaction.value(of: key))?.bytes ?? [])
+        let values = try arguments.copies(from: 3).map { (key) throws(CommandFailure) in
+            try AtomicCommand.stringValue(try transaction.value(of: key))?.bytes ?? []
         }
         let count = values.map(\.count).max() ?? 0
         var result = values[0]
