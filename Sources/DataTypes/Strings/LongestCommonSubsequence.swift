@@ -41,11 +41,8 @@ struct LongestCommonSubsequence {
         var minMatchLength = 0
     }
 
-    /// A run of bytes that both strings share, as an inclusive range in each.
-    private struct Match {
-        var first: ClosedRange<Int>
-        var second: ClosedRange<Int>
-    }
+    /// A run of bytes that both strings share, with its offset in each.
+    private typealias Match = (first: Int, second: Int, length: Int)
 
     /// The maximum number of table cells, which bounds running time and memory. A cell takes four
     /// bytes.
@@ -90,14 +87,10 @@ struct LongestCommonSubsequence {
             if first[row - 1] == second[column - 1] {
                 (row, column) = (row - 1, column - 1)
                 text.append(first[row])
-                if let last = matches.last, last.first.lowerBound == row + 1,
-                    last.second.lowerBound == column + 1
-                {
-                    matches[matches.count - 1] = Match(
-                        first: row...last.first.upperBound, second: column...last.second.upperBound)
-                } else {
-                    matches.append(Match(first: row...row, second: column...column))
-                }
+                let isAdjacent =
+                    matches.last?.first == row + 1 && matches.last?.second == column + 1
+                let following = isAdjacent ? matches.removeLast().length : 0
+                matches.append((row, column, following + 1))
             } else if lengths[(row - 1) * width + column] > lengths[row * width + column - 1] {
                 row -= 1
             } else {
@@ -105,12 +98,12 @@ struct LongestCommonSubsequence {
             }
         }
         guard options.returnsIndexes else { return .bytes(text.reversed()) }
-        let found = matches.filter { $0.first.count >= options.minMatchLength }.map { match in
-            let ranges = [match.first, match.second].map { range in
-                CommandReply.array([.count(range.lowerBound), .count(range.upperBound)])
+        let found = matches.filter { $0.length >= options.minMatchLength }.map { match in
+            let ranges = [match.first, match.second].map { start in
+                CommandReply.array([.count(start), .count(start + match.length - 1)])
             }
             return CommandReply.array(
-                options.withMatchLength ? ranges + [.count(match.first.count)] : ranges)
+                options.withMatchLength ? ranges + [.count(match.length)] : ranges)
         }
         return .map([.text("matches"), .array(found), .text("len"), length])
     }
