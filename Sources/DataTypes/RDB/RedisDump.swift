@@ -269,12 +269,10 @@ package struct RedisDump {
         guard let count = length() else { return nil }
         var text: [UInt8] = []
         for _ in 0..<count {
-            var isPlain = false
-            if kind == .quicklistOfListpacks {
-                guard let container = length(), (1...2).contains(container) else { return nil }
-                isPlain = container == 1
-            }
-            guard let node = string() else { return nil }
+            guard let container = kind == .quicklist ? 2 : length(), (1...2).contains(container),
+                let node = string()
+            else { return nil }
+            let isPlain = container == 1
             let parts =
                 isPlain
                 ? [node] : kind == .quicklist ? Ziplist.elements(node) : Listpack.elements(node)
@@ -378,8 +376,7 @@ extension RedisDump {
             guard let item = node.next() else { return false }
             guard !item.isDeleted else { continue }
             guard item.id > stream.lastID else { return false }
-            let fields = zip(item.names, item.values).flatMap { [$0, $1] }
-            stream.add(StreamValue.Entry(id: item.id, fields: fields))
+            stream.add(StreamValue.Entry(id: item.id, fields: item.fields))
             // Entries share their field names, so a node can expand many times.
             guard allows(size: stream.lines.count) else { return false }
         }
@@ -490,9 +487,7 @@ extension ByteReader {
 /// the field names that entries may share, and a zero. Each entry has flags, its distance from the
 /// base ID, its fields or only their values, and the number of its elements.
 private struct StreamNode {
-    typealias Item = (
-        id: StreamID, isDeleted: Bool, names: ArraySlice<[UInt8]>, values: ArraySlice<[UInt8]>
-    )
+    typealias Item = (id: StreamID, isDeleted: Bool, fields: [[UInt8]])
 
     private static let deletedFlag: Int64 = 1
     private static let sharedNamesFlag: Int64 = 2
@@ -520,17 +515,15 @@ private struct StreamNode {
         let id = StreamID(
             time: base.time &+ UInt64(bitPattern: time),
             sequence: base.sequence &+ UInt64(bitPattern: sequence))
-        var item: Item = (id, flags & Self.deletedFlag != 0, sharedNames, [])
+        var item: Item = (id, flags & Self.deletedFlag != 0, [])
         if flags & Self.sharedNamesFlag != 0 {
             guard let values = take(Int64(sharedNames.count)) else { return nil }
-            item.values = values
+            item.fields = zip(sharedNames, values).flatMap { [$0, $1] }
         } else {
             guard let count = integer(), (0...Int64(parts.count)).contains(count),
                 let fields = take(2 * count)
             else { return nil }
-            let starts = stride(from: fields.startIndex, to: fields.endIndex, by: 2)
-            item.names = starts.map { fields[$0] }[...]
-            item.values = starts.map { fields[$0 + 1] }[...]
+            item.fields = Array(fields)
         }
         return integer() == nil ? nil : item
     }
