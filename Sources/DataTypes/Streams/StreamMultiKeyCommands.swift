@@ -21,8 +21,7 @@ extension TransactionContext {
                 switch ids[index] {
                 case [UInt8(ascii: "$")]: ids[index] = stream.lastID.text
                 case [UInt8(ascii: "+")]:
-                    let last = try stream.latest?.id.previous ?? stream.lastID
-                    ids[index] = last.text
+                    ids[index] = try (stream.latest?.id.previous ?? stream.lastID).text
                 default: break
                 }
             }
@@ -100,15 +99,13 @@ extension TransactionContext {
             var value = try transaction.parsed(key)
             var stream = try StreamValue(value)
             let position = try AtomicCommand.groupIndex(group, of: stream, arguments.name)
-            let hasChanged: Bool
+            var hasDelivered = false
             if name != [UInt8(ascii: ">")] {
                 // An explicit ID reads the consumer's own pending entries again.
                 let entries = try redeliver(
                     after: try AtomicCommand.entryID(name), limit: options.limit, to: consumer,
                     inGroup: position, of: &stream, at: now)
-                hasChanged =
-                    stream.groups[position].markSeen(consumer, at: now, every: 10_000)
-                    || !entries.isEmpty
+                hasDelivered = !entries.isEmpty
                 replies += [.bytes(key), .array(entries)]
             } else {
                 let found = try stream.entries(
@@ -121,14 +118,13 @@ extension TransactionContext {
                         let delivered = found.map { PendingEntry($0.id, to: consumer, at: now) }
                         try stream.updatePending(inGroup: position, adding: delivered)
                     }
-                    hasChanged = true
-                } else {
-                    // Update the seen time even without new entries, so that a polling consumer
-                    // does not look dead.
-                    hasChanged = stream.groups[position].markSeen(consumer, at: now, every: 10_000)
+                    hasDelivered = true
                 }
             }
-            guard hasChanged else { continue }
+            // Update the seen time even without new entries, so that a polling consumer does not
+            // look dead.
+            let isSeenAgain = stream.groups[position].markSeen(consumer, at: now, every: 10_000)
+            guard hasDelivered || isSeenAgain else { continue }
             stream.store(in: &value)
             try transaction.set(key, to: value)
         }
@@ -245,18 +241,15 @@ extension TransactionContext {
         switch subcommand {
         case "STREAM": return .map(try describe(stream, arguments))
         case "GROUPS":
-            var groups: [CommandReply] = []
-            for group in stream.groups {
-                groups.append(
-                    .map([
-                        .text("name"), .bytes(group.name), .text("consumers"),
-                        .count(group.consumers.count), .text("pending"),
-                        .count(group.pending.count),
-                        .text("last-delivered-id"), .bytes(group.lastDeliveredID.text),
-                        .text("entries-read"),
-                        try entriesRead(by: group, of: stream), .text("lag"),
-                        .count(try stream.count(after: group.lastDeliveredID)),
-                    ]))
+            let groups = try stream.groups.map { group throws(CommandFailure) in
+                CommandReply.map([
+                    .text("name"), .bytes(group.name),
+                    .text("consumers"), .count(group.consumers.count),
+                    .text("pending"), .count(group.pending.count),
+                    .text("last-delivered-id"), .bytes(group.lastDeliveredID.text),
+                    .text("entries-read"), try entriesRead(by: group, of: stream),
+                    .text("lag"), .count(try stream.count(after: group.lastDeliveredID)),
+                ])
             }
             return .array(groups)
         case "CONSUMERS":
