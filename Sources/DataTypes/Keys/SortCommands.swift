@@ -59,9 +59,8 @@ extension TransactionContext {
             elements = CollectionTextCodec.decode(value?.bytes ?? []).map(\.name)
         default: throw .wrongType
         }
-        let patterns = [options.by].compactMap(\.self) + options.gets
         try transaction.countInputs(elements.count * options.gets.count)
-        let keyPatterns = patterns.filter { $0.contains(star) }
+        let keyPatterns = ([options.by ?? []] + options.gets).filter { $0.contains(star) }
         let elementBytes: Int = elements.reduce(0) { $0 + $1.count }
         var keyBytes = 0
         for pattern in keyPatterns { keyBytes += elementBytes + pattern.count * elements.count }
