@@ -279,12 +279,10 @@ extension ClientEventLoop {
 
     /// Returns the link to send the call on, or nil if no node is left to try.
     func selectLink(for call: PendingCall) -> NodeLink? {
-        if case .node(let address) = call.target { return untriedLink(address, for: call) }
-        if case .proxy(let address) = configuration.routing {
-            return untriedLink(address, for: call)
-        }
-        switch call.target {
-        case .owner(let partition):
+        switch (call.target, configuration.routing) {
+        case (.node(let address), _), (_, .proxy(let address)):
+            return call.tried.contains(address) ? nil : link(to: address)
+        case (.owner(let partition), _):
             var owners: [NodeLink] = []
             for index in coordinators(among: topology?.ownerIndexes(of: partition) ?? [], for: call)
             {
@@ -296,16 +294,12 @@ extension ClientEventLoop {
                 owners.append(link)
             }
             return choose(owners, or: isConfinedToZone(call) ? [] : candidates(nil), for: call)
-        case .anyNode(let first):
+        case (.anyNode(let first), _):
             let links = candidates(first)
             let preferred = links.prefix(1).filter { $0.address == first && $0.state == .ready }
             return choose(preferred, or: links, for: call)
-        case .node, .connection: return nil
+        case (.connection, _): return nil
         }
-    }
-
-    private func untriedLink(_ address: GrepvineAddress, for call: PendingCall) -> NodeLink? {
-        call.tried.contains(address) ? nil : link(to: address)
     }
 
     /// Selects among the untried nodes. Every node can serve every key.
