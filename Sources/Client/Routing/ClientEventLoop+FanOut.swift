@@ -28,16 +28,12 @@ extension ClientEventLoop {
                 return false
             }
             let version = clock.next(at: SystemClock.wall())
-            var expiry: GrepvineTime?
-            switch expiration {
-            case .never, .keep: break
-            case .at(let time): expiry = time
-            case .after(let time):
-                // Nodes measure a TTL from the write's timestamp, so the client's must be close to
-                // cluster time.
-                guard isNearClusterTime(version.clock.wall, for: time) else { return false }
-                expiry = version.clock.wall + time
+            // Nodes measure a TTL from the write's timestamp, so the client's must be close to
+            // cluster time.
+            if case .after(let ttl) = expiration, !isNearClusterTime(version.clock.wall, for: ttl) {
+                return false
             }
+            let expiry = expiration.expiry(at: version.clock.wall)
             let record = Record(
                 key: key, version: version, expiry: expiry, contentType: contentType, value: value)
             return startWrite(record, level, call, owners.preferred)

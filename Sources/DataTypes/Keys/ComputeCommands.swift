@@ -77,12 +77,7 @@ extension GrepvineVersion {
 extension StoredValue {
     /// Returns nil if the value has already expired.
     fileprivate init?(_ value: ComputeCommand.Value, at now: GrepvineTime) {
-        let expiry: GrepvineTime? =
-            switch value.expiration {
-            case .never, .keep: nil
-            case .after(let ttl): now + ttl
-            case .at(let time): time
-            }
+        let expiry = value.expiration.expiry(at: now)
         if let expiry, expiry <= now { return nil }
         self.init(value.bytes, value.contentType, expiry: expiry)
         stamp = value.stamp

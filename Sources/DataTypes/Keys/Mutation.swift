@@ -39,13 +39,7 @@ package struct Mutation {
     package var isBlind: Bool { change != .expire && expiration != .keep }
 
     package func apply(to value: inout StoredValue?, now: GrepvineTime) -> Effect {
-        let expiry: GrepvineTime? =
-            switch expiration {
-            case .never: nil
-            case .keep: value?.expiry
-            case .at(let time): time
-            case .after(let time): now + time
-            }
+        let expiry = expiration.expiry(at: now, keeping: value?.expiry)
         var effect: Effect = value == nil ? [] : .existed
         switch change {
         case .set(let bytes, let type):

@@ -107,6 +107,16 @@ package enum Request: Hashable, Sendable {
     /// The key expires after this time to live (`PX`). It is measured from the write's timestamp,
     /// so it does not depend on the client's clock being correct.
     case after(Duration)
+
+    /// Returns the expiry of a write at `now`, given the one that `.keep` would keep.
+    package func expiry(at now: GrepvineTime, keeping old: GrepvineTime? = nil) -> GrepvineTime? {
+        switch self {
+        case .never: nil
+        case .keep: old
+        case .at(let time): time
+        case .after(let ttl): now + ttl
+        }
+    }
 }
 
 /// A node's response to a `Request`. Each request has one success case, and any request can fail.

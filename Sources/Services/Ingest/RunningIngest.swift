@@ -139,11 +139,7 @@ package struct RunningIngest {
             type: write.contentType, expiration: requested, isValidJSON: write.range != nil,
             rule: rule)
         write.contentType = plan.type
-        switch plan.expiration {
-        case .never, .keep: write.expiry = nil
-        case .at(let time): write.expiry = time
-        case .after(let ttl): write.expiry = context.now.wall + ttl
-        }
+        write.expiry = plan.expiration.expiry(at: context.now.wall)
         do {
             guard let normalized = try plan.check(write.bytes, in: write.range) else { return }
             (write.bytes, write.range) = (normalized, nil)
