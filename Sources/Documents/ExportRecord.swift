@@ -99,7 +99,7 @@ package struct ExportRecord: Hashable, Sendable {
         if token == .object, json.nextMember(), json.string.elementsEqual("bytes".utf8),
             json.nextValue() == .string
         {
-            if let bytes = [UInt8](base64: json.string), !json.nextMember() { return bytes }
+            if let bytes = Base64.decoded(json.string), !json.nextMember() { return bytes }
         }
         throw invalid(#"\#(name) must be a string or {"bytes":"BASE64"}"#)
     }

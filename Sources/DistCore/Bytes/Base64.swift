@@ -6,6 +6,12 @@ package enum Base64 {
         bytes += repeatElement(UInt8(ascii: "="), count: (3 - data.count % 3) % 3)
     }
 
+    /// Decodes Base64, with or without padding. Returns nil if it is invalid.
+    package static func decoded(_ text: some BidirectionalCollection<UInt8>) -> [UInt8]? {
+        let padding = text.reversed().prefix(2).prefix { $0 == UInt8(ascii: "=") }.count
+        return decoded(text.dropLast(padding), in: .standard)
+    }
+
     /// The 64 characters of a Base64 variant. Variants differ only in the last two.
     struct Alphabet {
         fileprivate let characters: [UInt8]
@@ -59,13 +65,6 @@ package enum Base64 {
 }
 
 extension [UInt8] {
-    /// Decodes Base64, with or without padding.
-    package init?(base64 text: some BidirectionalCollection<UInt8>) {
-        let padding = text.reversed().prefix(2).prefix { $0 == UInt8(ascii: "=") }.count
-        guard let bytes = Base64.decoded(text.dropLast(padding), in: .standard) else { return nil }
-        self = bytes
-    }
-
     /// The bytes in Base64, with padding.
     package var base64: String {
         var text: [UInt8] = []

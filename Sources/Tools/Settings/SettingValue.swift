@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineReports
 
 /// The arguments of one setting, which its kind has accepted.
 package struct SettingInput {
@@ -80,7 +81,7 @@ extension Duration: SettingValue {
 
 extension GrepvineContentType: SettingValue {
     package static func parse(_ input: SettingInput) -> Self? {
-        [Self.bytes, .text, .json].first { $0.name == input.text }
+        [Self.bytes, .text, .json].first { $0.recordName == input.text }
     }
 }
 

@@ -23,7 +23,7 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         let characters = Array(text.utf8)
         switch characters.count {
         case 44 where characters.last == UInt8(ascii: "="):
-            self.init([UInt8](base64: characters) ?? [])
+            self.init(Base64.decoded(characters) ?? [])
         case 64: self.init([UInt8](hexadecimal: text) ?? [])
         default: return nil
         }

@@ -34,7 +34,7 @@ struct MCPWrite: MCPToolRun {
         (key, version) = (try arguments.key(), try arguments.version())
         var content = arguments.bytes("content")
         if arguments.text("encoding") == "base64" {
-            guard let decoded = [UInt8](base64: content) else {
+            guard let decoded = Base64.decoded(content) else {
                 throw .badArgument("content is not valid Base64")
             }
             (content, defaultType) = (decoded, .bytes)
