@@ -86,7 +86,7 @@ extension Simulator {
 
     /// Checks that a cluster which has healed by itself accepts writes in the keys' partitions.
     func checkWritableKeys() {
-        for (index, key) in workload.keys.prefix(64).enumerated() {
+        for (index, key) in workload.keys.enumerated() {
             let succeeded = checker.succeeded
             call(
                 .init(.set(value: Array("last \(index)".utf8), expiry: nil), key, .quorum),
