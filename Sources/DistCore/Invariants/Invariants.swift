@@ -13,7 +13,7 @@ package func invariant(
     if _slowPath(!condition) { Invariants.report(claim(), rule: rule, file: file, line: line) }
 }
 
-/// Like `invariant`, for a condition that is evaluated only in debug builds and in the simulator.
+/// Like `invariant`, for a condition that is evaluated only if `Invariants.checksAll` is set.
 /// It must have no side effects.
 @inline(__always)
 package func costlyInvariant(
@@ -35,8 +35,8 @@ package func invariantFailure(
 
 /// Decides which invariants are checked, and what happens when one is broken.
 package enum Invariants {
-    /// Whether `costlyInvariant` evaluates its condition in this process. The simulator sets it
-    /// once, before it starts a node, so no lock is needed.
+    /// Whether `costlyInvariant` evaluates its condition in this process. The simulator and
+    /// `--check-invariants` set it once, before they start a node, so no lock is needed.
     @safe package nonisolated(unsafe) static var checksAll = _isDebugAssertConfiguration()
 
     private static let observer = TaskLocal<Observer?>(wrappedValue: nil)

@@ -27,6 +27,7 @@ extension Command {
         ]
     ) { invocation in
         let plan = try ServePlan(invocation.values, invocation.console)
+        if invocation.values[.checkInvariants] { Invariants.checksAll = true }
         grepvine_disable_fast_bins()
         // On a small node, the blocks that malloc retains would be a large part of the process.
         let limits = plan.base.node.limits

@@ -159,8 +159,12 @@ extension Setting {
             key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node,
             "Unstable, for tests: allow `grepvine chaos` to drop, delay and block this node's "
                 + "internode traffic. Anyone who can reach the port can then do so."),
+        checkInvariants,
     ]
 
+    static let checkInvariants = Flag<Bool>(
+        flag: "check-invariants", .toggle, .general, for: ["serve"],
+        "Unstable, for tests: also evaluate the assertions that are too slow for production.")
     static let nodeName = Setting(
         key: "name", .name, to: \.node.name, default: .hostAndPort(.port), .node,
         for: serveCommands,
