@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineReplication
 import GrepvineTransport
 
 /// The state machine of one HTTP request. The session does framing, authentication, decompression

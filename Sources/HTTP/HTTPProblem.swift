@@ -1,6 +1,5 @@
 import GrepvineDistCore
 import GrepvineJSON
-import GrepvineTransport
 
 /// An HTTP error response in the problem details format (RFC 9457). `code` is stable and
 /// machine-readable; `detail` is for humans.

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineTransport
 
 /// One method on one path: its permission, its handler, and its description for OpenAPI.
 struct HTTPRoute: Sendable {

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineSearch
 import GrepvineStorage
 
 /// The chunks that a scan could not rule out. The scan does not decode them; each collection is

@@ -1,4 +1,3 @@
-import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 

@@ -1,7 +1,6 @@
 import CLua
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineReplication
 import GrepvineTransport
 
 /// One execution of a Lua script (docs/design/data-types.md). The script's commands read and change

@@ -1,5 +1,4 @@
 public import GrepvineDistCore
-import GrepvineTransport
 
 /// The keys that begin with one prefix, and whose values have one type.
 ///

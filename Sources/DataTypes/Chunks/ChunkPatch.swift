@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// The recent changes to a stored chunk of a hash, set or sorted set. The root record holds them
 /// until they are large enough to be worth a new chunk (docs/design/data-types.md).
 ///

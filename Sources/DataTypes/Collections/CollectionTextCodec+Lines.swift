@@ -1,5 +1,4 @@
 import CLines
-import GrepvineDistCore
 
 /// Searches in a collection's text without decoding it. Each element is exactly one line, because
 /// line feeds in the data are escaped. The C functions read only between the offsets that they get,

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineGossip
 import GrepvineQueries
 import GrepvineReplication
 import GrepvineServices

@@ -3,7 +3,6 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
 import GrepvineServices
-import GrepvineTransport
 
 /// The start time and abbreviated arguments of a command in flight, for SLOWLOG and the latency
 /// statistics. Every command that waits has one, so it does not allocate.

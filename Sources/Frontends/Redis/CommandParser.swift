@@ -2,7 +2,6 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
-import GrepvineServices
 import GrepvineStorage
 import GrepvineTransport
 

@@ -1,4 +1,3 @@
-import GrepvineDataTypes
 import GrepvineEngine
 import GrepvineReplication
 import GrepvineServices

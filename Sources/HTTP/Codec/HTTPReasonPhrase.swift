@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 package enum HTTPReasonPhrase {
     package static func phrase(_ status: Int) -> String {
         phrases[status] ?? (status < 400 ? "OK" : "Error")

@@ -1,7 +1,6 @@
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineReports
-import GrepvineTransport
 
 /// The options of `/v1/grep` that make it follow new matches. The Redis command and jobs do not
 /// have them.

@@ -1,7 +1,6 @@
 import GrepvineDocuments
 import GrepvineJSON
 import GrepvineReports
-import GrepvineTransport
 
 extension GrepRequestBuilder {
     /// Parses the query string of a GET, or the JSON object in a POST. The options that only

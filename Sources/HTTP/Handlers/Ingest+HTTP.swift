@@ -1,6 +1,5 @@
 import GrepvineDistCore
 import GrepvineJSON
-import GrepvineTransport
 
 extension IngestBatch {
     /// Creates a batch without documents from the query of `POST /v1/ingest`.

@@ -1,7 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
-import GrepvineTransport
 
 /// The parts that all requests for one key have in common.
 struct KeyRequest {

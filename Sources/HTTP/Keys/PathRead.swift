@@ -2,7 +2,6 @@ import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineReplication
 import GrepvineSearch
-import GrepvineTransport
 
 /// The evaluation of `GET ?path=` on a value that has been read.
 struct PathRead: Sendable {

@@ -1,7 +1,6 @@
 import GrepvineDistCore
 import GrepvineDocuments
 package import GrepvineJSON
-import GrepvineTransport
 
 /// A JSON-RPC 2.0 request or notification from an MCP client.
 struct MCPMessage {

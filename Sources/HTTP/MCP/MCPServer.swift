@@ -1,6 +1,5 @@
 import GrepvineDistCore
 package import GrepvineJSON
-import GrepvineTransport
 
 /// The Model Context Protocol without I/O (docs/design/front-ends.md). It keeps no session, so a
 /// client may open with `server/discover`, with `initialize`, or with a call.

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineReports
 import GrepvineServices
 import GrepvineTransport

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineReplication
 
 /// The requested partitions that a replica declined to search, grouped by reason.
 struct SkippedPartitions: Equatable, WireStruct {

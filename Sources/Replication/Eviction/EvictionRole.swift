@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineGossip
 import GrepvineStorage
 
 /// The choice of the partitions in which this node decides evictions (rule E2).

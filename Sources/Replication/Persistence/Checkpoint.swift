@@ -1,6 +1,5 @@
 package import GrepvineDistCore
 package import GrepvineStorage
-import GrepvineTransport
 
 /// A snapshot of the state that a node persists beside its log: which records are dead, and the
 /// current metadata records. Loading an older checkpoint is always safe. Deleted records then

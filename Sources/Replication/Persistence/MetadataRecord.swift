@@ -1,6 +1,5 @@
 import GrepvineDistCore
 import GrepvineStorage
-import GrepvineTransport
 
 /// Replica state that must survive a restart but is not a key's record. Each metadata record is
 /// appended to the write-ahead log when it takes effect, and every checkpoint contains the ones

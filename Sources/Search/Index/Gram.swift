@@ -1,5 +1,4 @@
 import CVectors
-import GrepvineDistCore
 
 /// Consecutive bytes of case-folded text, by which an index selects (docs/design/grep.md).
 ///

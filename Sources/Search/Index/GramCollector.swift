@@ -1,5 +1,4 @@
 import CVectors
-import GrepvineDistCore
 
 /// Collects the terms of a group of eight blocks, which share one byte of each row.
 struct GramCollector {

@@ -3,7 +3,6 @@ import GrepvineEngine
 import GrepvineFrontends
 import GrepvineHTTP
 import GrepvineReplication
-import GrepvineServices
 import GrepvineStorage
 import GrepvineTransport
 

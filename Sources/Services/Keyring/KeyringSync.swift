@@ -1,6 +1,5 @@
 package import GrepvineDistCore
 package import GrepvineReplication
-import GrepvineTransport
 
 /// Keeps the gossip keyring in sync across the cluster, and serves operators' requests to list or
 /// change it.

@@ -1,5 +1,4 @@
 import CLinux
-import GrepvineDistCore
 
 /// A point-in-time view of one segment that any thread can read without locking.
 ///

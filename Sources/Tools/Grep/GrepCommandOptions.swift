@@ -1,7 +1,6 @@
 import GrepvineDistCore
 import GrepvineReports
 import GrepvineSearch
-import GrepvineTransport
 
 /// The parsed command line of `grep`: the query and the output style.
 struct GrepCommandOptions {

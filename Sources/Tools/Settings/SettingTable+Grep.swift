@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// The flags of `grep` that are not a `GrepOption`. Flags that ripgrep also has keep its names and
 /// meanings.
 extension Setting {

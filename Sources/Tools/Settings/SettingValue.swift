@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineReports
 
 /// The arguments of one setting, which its kind has accepted.
 package struct SettingInput {

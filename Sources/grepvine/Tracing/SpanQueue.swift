@@ -1,4 +1,3 @@
-import GrepvineDistCore
 import GrepvineReplication
 
 /// The spans of one node that wait for export, and the counts of those that have left the queue.

@@ -1,6 +1,4 @@
-import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineTransport
 
 /// The options of an unconditional SET, which does not depend on the current value.
 struct SetOptions {

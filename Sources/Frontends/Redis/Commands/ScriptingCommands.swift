@@ -2,7 +2,6 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
-import GrepvineServices
 import GrepvineTransport
 
 /// EVAL and its variants, SCRIPT and FUNCTION (docs/design/data-types.md).

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineJSON
 import GrepvineReports
 

@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// Counts of the spans that one node has passed to its sink, by outcome.
 package struct SpanExportMetrics: Hashable, Sendable {
     package var exported: UInt64 = 0

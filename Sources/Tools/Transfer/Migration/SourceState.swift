@@ -1,6 +1,5 @@
 import GrepvineDistCore
 import GrepvineReports
-import GrepvineTransport
 
 /// The state of one Redis server, from INFO and CLUSTER NODES. A scan is complete only if this
 /// state shows no problem before it and is unchanged after all scans (docs/design/jobs.md).

@@ -1,6 +1,5 @@
 import GrepvineDistCore
 import GrepvineReports
-import GrepvineTransport
 
 /// The servers that hold the source's keys, and what is known to be missing before the copy starts.
 /// Its calls block.
