@@ -144,6 +144,5 @@ extension GrepvineKeyspace: CustomStringConvertible {
 
 /// Returns bytes as a string literal, or their number if they are not UTF-8.
 private func quoted(_ bytes: [UInt8]) -> String {
-    String(validating: bytes, as: UTF8.self)?.debugDescription
-        ?? "<\(bytes.count.counted("byte"))>"
+    String(validating: bytes, as: UTF8.self)?.debugDescription ?? "<\(bytes.count.counted("byte"))>"
 }

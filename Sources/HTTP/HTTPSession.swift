@@ -184,9 +184,7 @@ package struct HTTPSession {
     }
 
     /// Answers a request whose head could not be read.
-    private mutating func refuse(
-        _ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer
-    ) {
+    private mutating func refuse(_ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer) {
         let id = beginRequest(offeredID: nil, node)
         let body = problem.document(requestID: id)
         output.appendHTTPHead(

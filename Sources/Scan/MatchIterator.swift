@@ -84,9 +84,7 @@ struct MatchIterator {
     @inline(__always)
     mutating func next(_ scanner: inout DocumentScanner, _ poll: () -> Bool) -> Step {
         while true {
-            if !pending.isEmpty || needsPart || scanner.seeksChunks,
-                !refill(&scanner, poll)
-            {
+            if !pending.isEmpty || needsPart || scanner.seeksChunks, !refill(&scanner, poll) {
                 return .interrupted
             }
             guard let match = takeLowest() else { return .end }

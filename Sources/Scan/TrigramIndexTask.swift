@@ -16,8 +16,7 @@ package struct TrigramIndexTask: Sendable {
     /// Builds the index by reading the entire segment, unless `shouldStop`
     /// cancels it. The index is stored in a file if `directory` is given.
     package func run(
-        directory: String? = nil,
-        shouldStop: () -> Bool = { false }
+        directory: String? = nil, shouldStop: () -> Bool = { false }
     ) -> IndexBuildResult {
         let segment = order.snapshot
         var builder = SegmentIndexBuilder(segment.bytes, sliceSize: blockSize)

@@ -14,9 +14,7 @@ struct BinaryDetectionCutoff {
     ///   - context: The number of context lines that stay in the buffer across reads.
     ///   - visited: The end offsets of hit and context lines, ascending. These lines do not stay in
     ///     the buffer.
-    init(
-        of offset: Int, in bytes: UnsafeRawBufferPointer, context: Int = 0, visited: [Int] = []
-    ) {
+    init(of offset: Int, in bytes: UnsafeRawBufferPointer, context: Int = 0, visited: [Int] = []) {
         var capacity = Self.capacity
         // The simulated buffer holds the document's bytes `bufferStart..<bufferEnd`.
         var bufferStart = 0

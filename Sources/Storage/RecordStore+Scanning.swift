@@ -114,9 +114,7 @@ extension RecordStore {
 
     /// Computes the digest of the records with timestamps up to `limit`, in one scan of the
     /// partition.
-    package func digest(
-        of partition: Partition, upTo limit: HybridTimestamp
-    ) -> PartitionDigest {
+    package func digest(of partition: Partition, upTo limit: HybridTimestamp) -> PartitionDigest {
         var digest = PartitionDigest.empty
         forEachRecord(in: partition) { record in
             guard record.clock <= limit else { return }

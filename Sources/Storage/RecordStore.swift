@@ -745,9 +745,7 @@ extension RecordStore {
 
     /// Returns the next segment to compact; nil if there is too little to reclaim.
     private func nextToCompact(_ allowance: Int) -> Int? {
-        if needsCompaction(allowance),
-            let victim = bestCompactionVictim(isCold: false)
-        {
+        if needsCompaction(allowance), let victim = bestCompactionVictim(isCold: false) {
             return victim
         }
         // A segment spilled to disk comes second: compacting it loads its live records into memory.
@@ -1256,9 +1254,7 @@ extension RecordStore {
         guard evictor.mode != .paused else { return 0 }
         var (scanned, mayDemote) = (0, demotion.isEnabled && isEvicting)
         while scanned < budget, needsRoom(for: size), !evictor.notices.isFull {
-            if scanned == 0, expiryScan.idleAt != now,
-                expire(budget: 64, now: now) == 0
-            {
+            if scanned == 0, expiryScan.idleAt != now, expire(budget: 64, now: now) == 0 {
                 expiryScan.idleAt = now
             }
             let isUrgent = lastingBytes + size > evictionThresholds.hard
@@ -1356,8 +1352,7 @@ extension RecordStore {
             return record.isExpiring && !record.contentType.isPinned && !record.contentType.isChunk
                 && !record.isExpired(at: evictor.time + .milliseconds(1))
         }
-        return record.isExpired(at: now)
-            || !record.isTombstone && !record.contentType.isPinned
+        return record.isExpired(at: now) || !record.isTombstone && !record.contentType.isPinned
     }
 
     /// Evicts a record by this store's own decision, and notifies the other owners.
@@ -1481,8 +1476,7 @@ extension RecordStore {
         page.prefetchRecords(segments.bases)
         var examined = 0
         for position in 0..<page.slotCount {
-            guard let slot = page.slots.map({ $0 + position }), slot.pointee != 0
-            else { continue }
+            guard let slot = page.slots.map({ $0 + position }), slot.pointee != 0 else { continue }
             examined += 1
             let record = segments.bases.record(RecordAddress(slot: slot.pointee))
             guard record.isExpiring else { continue }
@@ -1778,8 +1772,7 @@ extension RecordStore {
         let source = RecordWriter.Source(
             key: record.key, version: version, kind: .tombstone, expiry: time, contentType: .bytes,
             partition: record.partition, value: UnsafeRawBufferPointer(start: nil, count: 0))
-        guard let address = segments.append(source.size, mayUseReserve: true)
-        else { return }
+        guard let address = segments.append(source.size, mayUseReserve: true) else { return }
         evictor.counts.unread += 1
         evictor.notices.queueForOwners(record.key, version, expiry: time)
         if keyChanges.isActive { keyChanges.record(source, hash, replacing: record, isCopy: false) }
@@ -1939,9 +1932,7 @@ extension RecordStore {
 
     /// Replaces one record with a stub, or moves it to another segment if it must stay in memory:
     /// it was read recently, is a tombstone, or is no larger than its stub.
-    private mutating func spill(
-        _ from: RecordAddress, _ hash: KeyHash, _ force: Bool
-    ) -> Bool {
+    private mutating func spill(_ from: RecordAddress, _ hash: KeyHash, _ force: Bool) -> Bool {
         let slot = slot(ofLiveRecordAt: from, hash)
         let record = segments.bases.record(from)
         if record.isExpiring, record.isExpired(at: now) {
@@ -1998,8 +1989,7 @@ extension RecordStore {
         {
             return true
         }
-        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true)
-        else {
+        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true) else {
             return false
         }
         segments.bases.pointer(to).copyMemory(from: stub.coldRecord.start, byteCount: stub.size)
@@ -2061,9 +2051,7 @@ extension RecordStore {
 
     /// Returns the record of a key for a caller that will read its value. It is verified if it was
     /// spilled, and decompressed. If it is corrupt, it is removed and the result is nil.
-    package mutating func load(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash
-    ) -> RecordView? {
+    package mutating func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let record = access(key, hash) else { return nil }
         if let original = original(of: record) { return original }
         if let slot = index.slot(of: key, hash, segments.bases) {
@@ -2167,8 +2155,7 @@ extension RecordStore {
     package mutating func nextCompressionJob() -> CompressionJob? {
         compressor.searchedAt = segments.nextSerial
         return nextJob(
-            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 2),
-            isInline: false)
+            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 2), isInline: false)
     }
 
     /// Compresses on the calling thread if `size` more bytes would not fit otherwise.

@@ -73,9 +73,7 @@ struct Computation<Value: Sendable>: Sendable {
         let validAt = isDown ? .distantFuture : SystemClock.instant()
         let (work, result) = start(isStored: false)
         defer { work.cancel() }
-        switch await result.wait(until: deadline)
-            ?? .failure(timeLimitFailure)
-        {
+        switch await result.wait(until: deadline) ?? .failure(timeLimitFailure) {
         case .success(let value): return Outcome(value, validAt: validAt)
         case .failure(let error): return Outcome(error)
         }
@@ -97,8 +95,7 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     private var timeLimitFailure: GrepvineError {
-        GrepvineError(
-            .timedOut, "computing \(key) did not end in time", isDefinite: false)
+        GrepvineError(.timedOut, "computing \(key) did not end in time", isDefinite: false)
     }
 
     /// Replaces a stale value, unless another client is doing so. If the value stays stale, pauses

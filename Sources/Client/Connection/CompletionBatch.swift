@@ -27,9 +27,7 @@ final class CompletionBatch: @unchecked Sendable {
     private let isDeferring = Atomic(true)
     private let didRun = Atomic(false)
 
-    fileprivate init(
-        _ calls: [PendingCall], _ submissions: Mailbox<PendingCall>, at now: Instant
-    ) {
+    fileprivate init(_ calls: [PendingCall], _ submissions: Mailbox<PendingCall>, at now: Instant) {
         self.calls = calls
         self.submissions = submissions
         createdAt = now

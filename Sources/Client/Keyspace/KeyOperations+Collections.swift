@@ -40,9 +40,7 @@ extension KeyOperations {
 
     /// Fetches and joins all pages of a chunked collection. `root` is the record that lists its
     /// chunks, or nil for the current one. Returns nil if a chunk is missing.
-    private func readPages(
-        of key: GrepvineKey, root: StoredEntry?
-    ) async throws -> StoredEntry? {
+    private func readPages(of key: GrepvineKey, root: StoredEntry?) async throws -> StoredEntry? {
         var root = root
         var bytes: [UInt8] = []
         var cursor = 0

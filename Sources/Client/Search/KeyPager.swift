@@ -19,9 +19,7 @@ package struct KeyPager: Sendable {
 
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
     /// meanwhile.
-    package mutating func next(_ operations: KeyOperations) async throws
-        -> [GrepvineKey]
-    {
+    package mutating func next(_ operations: KeyOperations) async throws -> [GrepvineKey] {
         var keys: [GrepvineKey] = []
         isFinished = true
         for try await event in operations.grep(query) {

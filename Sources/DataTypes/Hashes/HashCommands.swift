@@ -31,9 +31,7 @@ extension AtomicCommand {
             try hash.set([CollectionElement(name, arguments.copy(2))])
             return .flag(true)
         },
-        .reads(
-            "hget", 3, "hash", "Returns the value of a hash field.", traits: .fast
-        ) {
+        .reads("hget", 3, "hash", "Returns the value of a hash field.", traits: .fast) {
             (value, arguments, context) throws(CommandFailure) in
             reply(try TableValue(value, .hash, context).element(arguments.copy(1)))
         },
@@ -74,9 +72,7 @@ extension AtomicCommand {
         .writes(
             "hdel", -3, "hash", "Deletes fields from a hash.", traits: [.fast, .removes],
             access: .write, removeElements(.hash)),
-        .writes(
-            "hincrby", 4, "hash", "Increments a hash field by an integer.", traits: .fast
-        ) {
+        .writes("hincrby", 4, "hash", "Increments a hash field by an integer.", traits: .fast) {
             (value, arguments, context) throws(CommandFailure) in
             let (name, step) = (try arguments.copy(1), try arguments.integer(2))
             var hash = try TableValue(taking: &value, .hash, context)

@@ -18,8 +18,7 @@ extension AtomicCommand {
 
     /// Whether the command, which gave this reply, must be written even if it changed no value.
     package func isFill(replying reply: CommandReply) -> Bool {
-        (id == ComputeCommand.fillID || id == ComputeCommand.invalidateTagID)
-            && reply == .ok
+        (id == ComputeCommand.fillID || id == ComputeCommand.invalidateTagID) && reply == .ok
     }
 
     private static let computeHandler: Handler = {

@@ -40,9 +40,7 @@ extension AtomicCommand {
         .reads(
             "lpos", -3, "list", "Returns the indexes of matching elements in a list.",
             work: .search, findPositions),
-        .writes(
-            "lset", 4, "list", "Replaces the list element at an index.", access: .write
-        ) {
+        .writes("lset", 4, "list", "Replaces the list element at an index.", access: .write) {
             (value, arguments, context) throws(CommandFailure) in
             guard value != nil else { throw .error("ERR no such key") }
             var list = try ListValue(taking: &value, context)
@@ -106,9 +104,7 @@ extension AtomicCommand {
         _ name: String, _ summary: String, atHead: Bool, creates: Bool = true,
         traits: CommandTraits = []
     ) -> CommandDefinition {
-        .writes(
-            name, -3, "list", summary, traits: traits.union(.fast), access: .write
-        ) {
+        .writes(name, -3, "list", summary, traits: traits.union(.fast), access: .write) {
             (value, arguments, context) throws(CommandFailure) in
             guard creates || value != nil else { return .count(0) }
             var list = try ListValue(taking: &value, context)
@@ -119,9 +115,7 @@ extension AtomicCommand {
     }
 
     private static func pop(_ name: String, _ summary: String, atHead: Bool) -> CommandDefinition {
-        .writes(
-            name, -2, "list", summary, traits: [.fast, .removes], elements: .pop
-        ) {
+        .writes(name, -2, "list", summary, traits: [.fast, .removes], elements: .pop) {
             (value, arguments, context) throws(CommandFailure) in
             let count = try arguments.popCount
             guard value != nil else { return .null }

@@ -127,8 +127,7 @@ extension AtomicCommand {
             try setScores(ZAddArguments(arguments.all), in: &value, context)
         },
         .writes(
-            "zincrby", 4, "sortedset", "Increments the score of a sorted set member.",
-            traits: .fast
+            "zincrby", 4, "sortedset", "Increments the score of a sorted set member.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
             try setScores(ZAddArguments(arguments.all, isIncrement: true), in: &value, context)

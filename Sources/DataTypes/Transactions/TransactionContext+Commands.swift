@@ -131,8 +131,7 @@ extension CommandDefinition {
         let names = try transaction.visibleKeys(matching: [UInt8(ascii: "*")], to: arguments.name)
         let position = Int(
             transaction.context.now.milliseconds * 1000 + transaction.context.microseconds)
-        return names.isEmpty
-            ? .null : .bytes(transaction.name(of: names[position % names.count]))
+        return names.isEmpty ? .null : .bytes(transaction.name(of: names[position % names.count]))
     }
 
     package static let time = multiKey(

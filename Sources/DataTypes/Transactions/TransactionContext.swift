@@ -246,8 +246,7 @@ package struct TransactionContext: Sendable {
         if command.route == .set, reply == .ok { entries[position].effects.insert(.overwritten) }
         if command.traits.contains(.deletesKey) { entries[position].effects.insert(.deleted) }
         if existed != hasValue(at: position) { noteToggle(of: entries[position].key) }
-        meter.growth +=
-            isEdit ? arguments.all.size : self.size(at: position) - size
+        meter.growth += isEdit ? arguments.all.size : self.size(at: position) - size
         return reply
     }
 

@@ -53,8 +53,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
         upTo clock: HybridTimestamp, isRecovering: Bool = false
     ) -> ReplicaReadReply {
         ReplicaReadReply(
-            version: GrepvineVersion.upperBound(clock), state: .evicted,
-            isRecovering: isRecovering)
+            version: GrepvineVersion.upperBound(clock), state: .evicted, isRecovering: isRecovering)
     }
 
     /// Creates the reply of a replica that stores `record`.

@@ -439,8 +439,7 @@ package struct WriteCoordinator: Sendable {
 
     /// Whether no replica holds or will ever hold the version.
     package var isCertainlyAbsent: Bool {
-        !mayHaveBeenApplied
-            && (isUnacceptedSoFar && haveAllPeersReplied || isAbsentFromPeers)
+        !mayHaveBeenApplied && (isUnacceptedSoFar && haveAllPeersReplied || isAbsentFromPeers)
     }
 
     private func quorumFailure(_ code: GrepvineError.Code) -> QuorumFailure {

@@ -218,8 +218,7 @@ extension Node {
         let mutation = Mutation(change, expiration, level: level)
         let client = ClientWrite(id, key, level, retrying: retrying, until: end)
         if retrying == nil, context.needsRound(mutation, on: key) {
-            atomicCommands.execute(
-                QueuedCommand(mutation, for: client), on: key, context, replica)
+            atomicCommands.execute(QueuedCommand(mutation, for: client), on: key, context, replica)
         } else if change == .delete {
             reads.read(
                 key, level: level, atLeast: written, purpose: .delete(client), deadline: end,
@@ -381,9 +380,7 @@ extension Node {
         execute(request, id, after: written, until: end)
     }
 
-    private func estimateReply(to work: MemoryBudget.Continuation)
-        -> ReplyEstimate
-    {
+    private func estimateReply(to work: MemoryBudget.Continuation) -> ReplyEstimate {
         var estimate = ReplyEstimate()
         switch work {
         case .request(.get(let key, _, _), _, _, _), .request(.trackedGet(let key, _), _, _, _):

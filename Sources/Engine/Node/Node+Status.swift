@@ -76,9 +76,7 @@ extension Node {
 
     /// Replies to `request` with the member's report or with a failure. Throws if no query can be
     /// made, which says nothing about the member's health.
-    package func ask(
-        _ member: NodeID, for kind: StatusQueries.Report, _ request: RequestID
-    )
+    package func ask(_ member: NodeID, for kind: StatusQueries.Report, _ request: RequestID)
         throws(GrepvineError)
     {
         guard member != id else { return context.reply(report(kind), to: request) }

@@ -355,8 +355,7 @@ extension Node {
             atomicCommands.proposer.handleRead(
                 outcome, of: key, rewrites: rewrites, context, replica)
         case .chunk(let collection, let name):
-            atomicCommands.proposer.handleChunkRead(
-                name, of: collection, outcome, context, replica)
+            atomicCommands.proposer.handleChunkRead(name, of: collection, outcome, context, replica)
         case .transaction(let id, _, _):
             replica.countRead(of: key, outcome, context)
             transactions.handleRead(outcome, of: key, for: id, context, replica)
@@ -475,9 +474,7 @@ extension Node {
 /// Frames from peers.
 extension Node {
     /// Handles a frame from a peer. A malformed or unknown frame is counted and dropped.
-    func handleFrame(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID
-    ) {
+    func handleFrame(_ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID) {
         context.metrics.frames += 1
         if let index = context.peers.position(of: peer) {
             context.peers.all[index].lastFrameAt = context.now.instant

@@ -18,9 +18,7 @@ struct RPCAuthorization {
     }
 
     /// Authenticates the sender of a hello. A refusal says nothing about the cluster.
-    mutating func authenticate(
-        _ hello: HandshakeHello, from origin: ConnectionOrigin, node: Node
-    )
+    mutating func authenticate(_ hello: HandshakeHello, from origin: ConnectionOrigin, node: Node)
         -> LoginResult
     {
         guard !hello.claimsMembership else {
@@ -175,8 +173,7 @@ extension NodeContext {
     /// Returns whether a restricted client's timestamp may advance the clock. The bound does not
     /// move with the clock, so repeated steps cannot add up and disturb the writes of others.
     func trusts(_ timestamp: HybridTimestamp) -> Bool {
-        timestamp <= clockForClients
-            || timestamp.wall - now.wall <= Self.clientClockTolerance
+        timestamp <= clockForClients || timestamp.wall - now.wall <= Self.clientClockTolerance
     }
 }
 
@@ -195,8 +192,7 @@ extension RPCAuthorization {
 
     /// Checks each key of a replica read or write, and appends the refusals to `output`.
     mutating func screen(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) -> Verdict {
         switch FrameKind(rawValue: header.kind) {
         case .read:
@@ -286,9 +282,7 @@ extension RPCAuthorization {
         return false
     }
 
-    private static func header(_ kind: FrameKind, _ id: UInt64, _ node: Node)
-        -> FrameHeader
-    {
+    private static func header(_ kind: FrameKind, _ id: UInt64, _ node: Node) -> FrameHeader {
         FrameHeader(
             kind: kind.rawValue, requestID: id, epoch: node.context.topology?.epoch ?? 0,
             clock: node.context.clockForClients.rawValue)

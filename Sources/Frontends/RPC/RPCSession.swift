@@ -186,8 +186,7 @@ package struct RPCSession {
     private static let maxLookahead = 64
 
     private mutating func handleFrame(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         guard !header.flags.contains(.compressed) else {
             guard state != .handshake else {
@@ -223,8 +222,7 @@ package struct RPCSession {
 
     /// Serves the items of a frame that a restricted client may send.
     private mutating func screenReplicaRequest(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         // A frame that has paused was screened when it began.
         if repliedItems == 0, directRead == nil {
@@ -245,8 +243,7 @@ package struct RPCSession {
     }
 
     private mutating func handleReplicaRequest(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         guard header.kind != FrameKind.missedWrite.rawValue else {
             guard !node.storeHint(fromClient: body) else { return }
@@ -287,8 +284,7 @@ package struct RPCSession {
     }
 
     private mutating func handleCompressedFrame(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         let decompressor = self.decompressor ?? BodyDecompressor()
         self.decompressor = decompressor
@@ -309,8 +305,7 @@ package struct RPCSession {
     }
 
     private mutating func handleHello(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         guard let hello = try? HandshakeHello(decoding: body) else {
             return close(invalidFrame: "cannot decode handshake", node)
@@ -324,8 +319,7 @@ package struct RPCSession {
         switch node.handleHello(hello, from: address) {
         case .success(let welcome):
             let reply = FrameHeader(
-                kind: FrameKind.welcome.rawValue, requestID: header.requestID,
-                epoch: welcome.epoch)
+                kind: FrameKind.welcome.rawValue, requestID: header.requestID, epoch: welcome.epoch)
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
             (isAuthenticated, decoder) = (true, FrameDecoder(limit: FrameHeader.maxFrameSize))
@@ -335,17 +329,14 @@ package struct RPCSession {
         }
     }
 
-    private mutating func reject(
-        _ rejection: GrepvineError, _ id: UInt64, output: inout IOBuffer
-    ) {
+    private mutating func reject(_ rejection: GrepvineError, _ id: UInt64, output: inout IOBuffer) {
         let reply = FrameHeader(kind: FrameKind.rejected.rawValue, requestID: id)
         output.appendFrame(reply, body: rejection.encoded())
         state = .closing
     }
 
     private mutating func handleRequest(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
-        output: inout IOBuffer
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         let id = RequestID(session: self.id, number: header.requestID)
         let request = try? Request(decoding: body)
@@ -483,9 +474,7 @@ extension RPCSession {
 
     /// Starts the span of a request. Returns nil if the request is not traced after all.
     @inline(never)
-    private func beginSpan(of request: Request, _ header: FrameHeader, node: Node)
-        -> OpenSpan?
-    {
+    private func beginSpan(of request: Request, _ header: FrameHeader, node: Node) -> OpenSpan? {
         let (remote, number) = (header.trace.ifValid, header.requestID)
         guard number < .max, let name = request.spanName(hasParent: remote != nil) else {
             return nil
@@ -518,8 +507,7 @@ extension Request {
                 : commands.first.flatMap { RESPCommandSpec.named($0.id) }?.name.uppercased()
         // The client chooses the name, so only known ones are recorded.
         case .atomic(_, let command):
-            RESPCommandSpec.named(command.id)?.name.uppercased()
-                ?? "ATOMIC"
+            RESPCommandSpec.named(command.id)?.name.uppercased() ?? "ATOMIC"
         default: nil
         }
     }

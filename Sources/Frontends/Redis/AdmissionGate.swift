@@ -251,9 +251,7 @@ struct AdmissionGate: ~Copyable {
     }
 
     /// Logs an administrative command or a flush by its name. Arguments may be secret.
-    func audit(
-        _ spec: RESPCommandSpec, count: Int, node: Node, _ argument: (Int) -> [UInt8]
-    ) {
+    func audit(_ spec: RESPCommandSpec, count: Int, node: Node, _ argument: (Int) -> [UInt8]) {
         guard isAudited(node), let form = spec.access.form(count: count, argument), form.needsAudit
         else { return }
         node.context.audit(form.rule.name, by: caller)

@@ -323,9 +323,7 @@ struct CommandParser: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func parse(_ command: RESPCommand, _ end: Int, _ node: Node)
-        -> ParsedCommand
-    {
+    private mutating func parse(_ command: RESPCommand, _ end: Int, _ node: Node) -> ParsedCommand {
         let name = ParsedCommand.packed(decoder[command, 0])
         let kind = ParsedCommand.Kind(packed: name)
         guard command.count > 1, kind != .script else {

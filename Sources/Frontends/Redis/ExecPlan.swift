@@ -93,9 +93,7 @@ struct ExecPlan {
 /// Writes the reply to EXEC.
 extension RedisConnection {
     /// Completes request `number` if it is an EXEC that has committed. Returns false otherwise.
-    func finishExec(
-        _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
-    )
+    func finishExec(_ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer)
         -> Bool
     {
         guard case .atomic(.array(let replies), _) = response,
@@ -130,9 +128,7 @@ extension RedisConnection {
 
     /// Writes the transaction's replies, and runs the other commands at their positions. All
     /// elements are written or queued in this call, so no message can come between them.
-    func finishExec(
-        _ plan: ExecPlan, replies: [CommandReply], node: Node, output: inout IOBuffer
-    ) {
+    func finishExec(_ plan: ExecPlan, replies: [CommandReply], node: Node, output: inout IOBuffer) {
         reply(&output) { $0.appendArrayHeader(plan.steps.count) }
         let limit = output.count + queue.bytes + maxReplySize
         let oldTracking = state.tracking?.options

@@ -12,8 +12,7 @@ enum InfoReport {
     /// - Parameter scope: The keys that the client may see, if those are not all. The report then
     ///   has no figures that depend on other keys.
     static func info(
-        _ node: Node, _ commandStats: CommandMonitoring, sections: [String],
-        scope: KeyScope? = nil
+        _ node: Node, _ commandStats: CommandMonitoring, sections: [String], scope: KeyScope? = nil
     ) -> String {
         var all = [
             ("server", server(node)), ("clients", clients(node)),
@@ -184,9 +183,7 @@ enum InfoReport {
 
     /// Builds the commandstats section. `usec` is the time from reading the commands to writing
     /// their replies, not CPU time.
-    private static func commands(_ node: Node, _ commandStats: CommandMonitoring)
-        -> String
-    {
+    private static func commands(_ node: Node, _ commandStats: CommandMonitoring) -> String {
         var text = ""
         for spec in RESPCommandSpec.table {
             let (calls, latency) = commandStats.usage(of: spec.number, node)

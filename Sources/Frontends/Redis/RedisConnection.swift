@@ -280,8 +280,7 @@ package final class RedisConnection {
             return reply(error: error.text, &output)
         }
         if gate.queues(spec) {
-            return TransactionCommands.enqueue(
-                self, spec, arguments, node: node, output: &output)
+            return TransactionCommands.enqueue(self, spec, arguments, node: node, output: &output)
         }
         recordCall(spec.number)
         if commandStats.isMonitored, !spec.traits.contains(.skipMonitor) {
@@ -509,8 +508,7 @@ extension RedisConnection {
     /// value. Returns nil, without side effects, if the fast path does not take the read.
     @inline(__always)
     private func beginRead(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, projection: AtomicCommand? = nil,
-        node: Node
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, projection: AtomicCommand? = nil, node: Node
     ) -> Int? {
         let size = node.expectedBytes(key, hash)
         guard size < node.context.budget.minLargeSize,
@@ -887,9 +885,7 @@ extension RedisConnection {
 
     /// Adds a page of keys to the scan of request `number`. Returns true if the request needs
     /// another page or resumes its transaction; otherwise `page` holds the final result.
-    private func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: Node)
-        -> Bool
-    {
+    private func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: Node) -> Bool {
         guard var collector = keyCollectors.removeValue(forKey: number) else { return false }
         collector.add(page)
         let request = RequestID(session: id, number: number)
@@ -899,8 +895,7 @@ extension RedisConnection {
             if case .listing(let selection) = collector.goal, var transaction = transactions[number]
             {
                 guard !collector.isFull else {
-                    node.context.perform(
-                        .reply(.failure(KeyCollector.replyTooLarge), request))
+                    node.context.perform(.reply(.failure(KeyCollector.replyTooLarge), request))
                     return true
                 }
                 transaction.listings[selection] = collector.keys
@@ -956,9 +951,7 @@ extension RedisConnection {
 
     /// Buffers a batch of grep hits and requests the next one, until the summary arrives. Cancels
     /// the search if the buffer is full.
-    private func collect(
-        _ batch: GrepBatch, _ number: UInt64, node: Node, output: inout IOBuffer
-    ) {
+    private func collect(_ batch: GrepBatch, _ number: UInt64, node: Node, output: inout IOBuffer) {
         guard case .grep(let grep) = queue.waiting(number)?.format else { return }
         let before = grep.size
         let hasCapacity = grep.add(
@@ -1196,9 +1189,7 @@ extension RedisConnection {
         if queue.isReady || pendingCommand != nil { flush(&output, node: node) }
     }
 
-    package func deliver(
-        _ text: String, _ number: UInt64, node: Node, output: inout IOBuffer
-    ) {
+    package func deliver(_ text: String, _ number: UInt64, node: Node, output: inout IOBuffer) {
         complete(number, with: .text(text), size: text.utf8.count, node: node, output: &output)
     }
 

@@ -32,9 +32,7 @@ struct HTTPBodyDecoder {
 
     /// Consumes framing and returns the content that follows it, without consuming that. The result
     /// is empty if more input is needed or the body is complete.
-    mutating func content(in input: inout IOBuffer) throws(HTTPProblem)
-        -> UnsafeRawBufferPointer
-    {
+    mutating func content(in input: inout IOBuffer) throws(HTTPProblem) -> UnsafeRawBufferPointer {
         while state != .content {
             let limit = Self.maxMetadataSize - metadataSize + Self.maxSizeDigits + 2
             guard !isComplete, let line = try lines.next(in: input, limit: limit, or: Self.tooLarge)

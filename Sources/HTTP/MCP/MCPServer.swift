@@ -56,8 +56,7 @@ package struct MCPServer: Sendable {
             guard let tool = MCPTool.table.first(where: { $0.name == name }) else {
                 let names = tools.map(\.name).joined(separator: ", ")
                 throw MCPError(
-                    .invalidParameters,
-                    "unknown tool '\(name.excerpt)'; the tools are \(names)")
+                    .invalidParameters, "unknown tool '\(name.excerpt)'; the tools are \(names)")
             }
             let arguments = request.parameters["arguments"] ?? .object([])
             return .call(MCPCall(id, tool, arguments, allowsWrites: allowsWrites))

@@ -25,8 +25,7 @@ struct ChunkPresenceCheck {
         let selector = DocumentSelector(query)
         for key in Array(unverified) {
             let partition = Partition(of: key)
-            guard store.collections.hasRoot(key), let root = store.find(key)
-            else {
+            guard store.collections.hasRoot(key), let root = store.find(key) else {
                 unverified.remove(key)
                 continue
             }

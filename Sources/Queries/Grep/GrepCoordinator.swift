@@ -588,8 +588,7 @@ extension GrepCoordinator {
     /// acknowledged write (rule G5). It also combines owners that all have witnesses (rule G6).
     /// It scans more, so a grep with a byte limit stays at ONE.
     private func prefersQuorum(
-        for deferred: PartitionFanOut.Share, of stream: CoordinatedGrep,
-        _ context: NodeContext
+        for deferred: PartitionFanOut.Share, of stream: CoordinatedGrep, _ context: NodeContext
     ) -> Bool {
         // A quorum is no more likely than one owner to have a version that the client requires.
         var behind = deferred.partitions
@@ -788,8 +787,7 @@ extension GrepCoordinator {
 
     /// The partitions that this node declines to search for a coordinator in `epoch`.
     func skippedPartitions(
-        of message: GrepOpenMessage, epoch: UInt64, _ context: NodeContext,
-        _ replica: LocalReplica
+        of message: GrepOpenMessage, epoch: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) -> SkippedPartitions {
         var skipped = SkippedPartitions()
         // The destination of a move and a replica that has missed writes count towards a quorum.
@@ -835,8 +833,7 @@ extension GrepCoordinator {
     /// Handles a request for the next batch. Duplicate and reordered requests are recognised by the
     /// batch number, and only keep the search open.
     package mutating func handleGrepNext(
-        _ message: GrepNextMessage, _ request: UInt64, from peer: NodeID,
-        _ context: NodeContext
+        _ message: GrepNextMessage, _ request: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
         guard let id = localSearchID(of: peer, request: request) else {
             return deliver(GrepBatchMessage(state: .unavailable), of: request, to: peer, context)

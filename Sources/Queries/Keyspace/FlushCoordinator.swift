@@ -52,8 +52,7 @@ package struct FlushCoordinator {
         }
         let reachable = Set(topology.members.map(\.id).filter { context.isReachable($0) })
         guard coversAllQuorums(reachable, context) else {
-            let text =
-                "a majority of replicas is unreachable for some keys; nothing was deleted"
+            let text = "a majority of replicas is unreachable for some keys; nothing was deleted"
             return context.reply(.failure(.notApplied(.unavailable, text)), to: request)
         }
         let flushID = context.nextID()
@@ -142,8 +141,7 @@ package struct FlushCoordinator {
     }
 
     package mutating func acknowledge(
-        _ flushID: UInt64, for peer: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ flushID: UInt64, for peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard peer == context.id else {
             _ = context.send(FlushReplyMessage.dropped, flushID, to: peer)

@@ -251,8 +251,7 @@ extension KeyspaceQueryCoordinator {
     /// Notes the changing partitions of which this node is the master. Must be called before the
     /// node adopts the topology that changes them.
     package mutating func recordMasters(
-        of changed: PartitionSet, _ context: NodeContext,
-        _ replica: LocalReplica
+        of changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard context.configuration.respMode == .cluster else { return }
         for partition in changed.elements where context.master(of: partition, replica) == context.id
@@ -423,11 +422,7 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Returns a cursor at a random position, from which to look for a random key.
-    package mutating func randomCursor(
-        _ context: NodeContext, _ replica: LocalReplica
-    )
-        -> UInt64
-    {
+    package mutating func randomCursor(_ context: NodeContext, _ replica: LocalReplica) -> UInt64 {
         let candidates = Partition.all.filter { isInScope($0, context, replica) }
         guard !candidates.isEmpty else { return 0 }
         let index = Int(randomNumber(context) % UInt64(candidates.count))
@@ -505,8 +500,7 @@ extension KeyspaceQueryCoordinator {
     }
 
     private func answer(
-        _ query: KeyspaceQueryMessage.Query, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ query: KeyspaceQueryMessage.Query, _ context: NodeContext, _ replica: LocalReplica
     ) -> KeyspaceQueryResult {
         switch query {
         case .count(let partitions):

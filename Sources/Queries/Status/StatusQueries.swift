@@ -47,9 +47,7 @@ package struct StatusQueries {
             id.number, .failure(.notApplied(.timedOut, "no reply within \(Self.timeout)")), context)
     }
 
-    package mutating func finish(
-        _ id: UInt64, _ response: Response, _ context: NodeContext
-    ) {
+    package mutating func finish(_ id: UInt64, _ response: Response, _ context: NodeContext) {
         guard let query = pending.removeValue(forKey: id) else { return }
         context.reply(response, to: query.request)
     }

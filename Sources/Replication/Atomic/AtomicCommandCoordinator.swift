@@ -124,8 +124,7 @@ package struct AtomicCommandCoordinator {
 
     /// Returns false if the body is malformed.
     package mutating func handleForwardBatchReply(
-        _ body: RawSpan, from sender: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ body: RawSpan, from sender: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         var rest = body
         while !rest.isEmpty {
@@ -210,8 +209,7 @@ package struct AtomicCommandCoordinator {
 
     /// Executes a command again that was not applied and never will be, or that is repeatable.
     private mutating func retry(
-        _ requestID: UInt64, minWindow: Int64 = 0, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ requestID: UInt64, minWindow: Int64 = 0, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let pending = remove(requestID)
         let wasQueried = if case .querying = pending.state { true } else { false }
@@ -265,9 +263,7 @@ package struct AtomicCommandCoordinator {
 
     /// Gives up on a silent proposer as soon as new commands avoid it, because those wait behind
     /// their connection's earlier commands on the same key.
-    package mutating func tick(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         proposer.tick(context)
         let now = context.now.instant
         guard hasForwarded, nextEarlyRecovery <= now else { return }
@@ -313,8 +309,7 @@ package struct AtomicCommandCoordinator {
     }
 
     package mutating func handleFence(
-        _ response: Response, of requestID: UInt64, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ response: Response, of requestID: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         // The proposer may have replied meanwhile.
         guard let pending = forwarded[requestID], pending.state == .fencing else { return }
@@ -351,9 +346,7 @@ package struct AtomicCommandCoordinator {
     }
 
     /// Asks the owners that have not replied yet.
-    private mutating func sendQuery(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func sendQuery(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
         guard let query = queries[id] else { invariantFailure("a command's query ends with it") }
         let pending = existing(query.requestID)
         let message = ForwardedCommandOutcomeQuery(
@@ -378,9 +371,7 @@ package struct AtomicCommandCoordinator {
         evaluate(id, context, replica)
     }
 
-    private mutating func evaluate(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func evaluate(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
         // A reply can arrive after its query has ended.
         guard var query = queries[id], let topology = context.topology else { return }
         let pending = existing(query.requestID)

@@ -89,7 +89,6 @@ extension LocalReplica {
         guard let read = CollectionPageRequest(command), context.isOwner(of: Partition(of: key))
         else { return nil }
         return read.reply(
-            mayReadDisk: store.hasColdValues,
-            localChunk: { localChunk($0, of: key, context) })
+            mayReadDisk: store.hasColdValues, localChunk: { localChunk($0, of: key, context) })
     }
 }

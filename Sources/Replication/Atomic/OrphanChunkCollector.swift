@@ -89,9 +89,7 @@ extension OrphanChunkCollector {
         }
     }
 
-    package mutating func checkChangedCollections(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func checkChangedCollections(_ context: NodeContext, _ replica: LocalReplica) {
         for key in replica.takeChangedCollections() { checkChanged(key, context, replica) }
     }
 
@@ -107,9 +105,7 @@ extension OrphanChunkCollector {
     }
 
     /// Continues the periodic scan. Called every 100 ms.
-    package mutating func tick(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         let keys = postponed.sorted()
         postponed = []
         for key in keys { checkChanged(key, context, replica) }

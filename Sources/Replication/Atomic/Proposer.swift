@@ -65,8 +65,7 @@ package struct Proposer {
         _ replica: LocalReplica
     ) {
         guard context.isSoleOwner || context.time.isKnown else {
-            return sendReply(
-                queued.requester, .failure(NodeContext.timeUnknown), context)
+            return sendReply(queued.requester, .failure(NodeContext.timeUnknown), context)
         }
         guard count < context.limits.maxPendingOperations else {
             context.metrics.overloaded += 1
@@ -173,9 +172,7 @@ package struct Proposer {
 
     /// Fails the commands of a new round that have timed out, or whose `maxBallot` the round's
     /// ballot could exceed (rule C6).
-    private mutating func dropLateCommands(
-        of round: CommandQueue.Round, _ context: NodeContext
-    ) {
+    private mutating func dropLateCommands(of round: CommandQueue.Round, _ context: NodeContext) {
         round.batch.removeAll { queued in
             let hasTimedOut = queued.deadline <= context.now.instant
             guard hasTimedOut || queued.maxBallot <= context.clockForClients else { return false }
@@ -748,8 +745,7 @@ package struct Proposer {
     /// Queues the commands that another node has forwarded, even if this node would itself choose
     /// another proposer. Returns false if the body is malformed.
     package mutating func handleForwardBatch(
-        _ body: RawSpan, from peer: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ body: RawSpan, from peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard body.byteCount >= 8 else { return false }
         guard isNew(frame: body.word(at: 0), from: peer, context) else { return true }

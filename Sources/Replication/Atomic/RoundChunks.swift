@@ -123,13 +123,10 @@ extension WriteCoordinator.Outcome {
 
 extension LocalReplica {
     /// This replica's copy of a chunk. A chunk is never written twice, so any copy is current.
-    func localChunk(
-        _ name: [UInt8], of key: GrepvineKey, _ context: NodeContext
-    ) -> [UInt8]? {
+    func localChunk(_ name: [UInt8], of key: GrepvineKey, _ context: NodeContext) -> [UInt8]? {
         // The name may come from a client. With a slash, it could name a chunk of another key.
         guard !name.contains(UInt8(ascii: "/")) else { return nil }
-        let stored = loadRecord(
-            InternalKey.chunk(name, of: key), Partition(of: key), context)
+        let stored = loadRecord(InternalKey.chunk(name, of: key), Partition(of: key), context)
         guard let stored, stored.kind == .value, stored.contentType.isChunk else { return nil }
         return stored.value
     }

@@ -264,9 +264,7 @@ extension NodeContext {
 
     /// Chooses the proposer for a partition: the first reachable owner that has no flaw, as far as
     /// this node knows. Falls back to a distant owner, then to a recovering and to a slow one.
-    func proposer(
-        of partition: Partition, _ replica: LocalReplica
-    ) -> NodeID? {
+    func proposer(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
         var best: (id: NodeID, penalty: Int)?
         for owner in topology?.establishedOwners(of: partition) ?? []
         where isReachable(owner) {
@@ -279,9 +277,7 @@ extension NodeContext {
 
     /// Returns the result of `proposer(of:)` without allocating, if that is the first reachable
     /// owner and a quorum is reachable.
-    func healthyFirstOwner(
-        of partition: Partition, _ replica: LocalReplica
-    ) -> NodeID? {
+    func healthyFirstOwner(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
         let owners = routes.ownerCount(of: partition)
         let local = isOwner(of: partition) ? owners - 1 : -1
         var (reachable, first) = (0, (preference: Int.max, peer: -1))
@@ -329,8 +325,7 @@ extension NodeContext {
     /// Rates a reachable owner as a proposer: 1 if it is far from every majority, plus 2 if it is
     /// recovering, plus 4 if its requests time out.
     private func flaws(
-        ofProposer owner: NodeID, _ partition: Partition,
-        _ replica: LocalReplica
+        ofProposer owner: NodeID, _ partition: Partition, _ replica: LocalReplica
     ) -> Int {
         guard owner != id else {
             return (peers.distance.isDistant ? 1 : 0)

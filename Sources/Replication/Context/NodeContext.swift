@@ -661,9 +661,7 @@ extension NodeContext {
 extension NodeContext {
     /// Copies the values of a topology that was just adopted to the configuration, and logs the
     /// flags that they override.
-    package func applySettings(
-        of new: Topology, after old: Topology?, _ replica: LocalReplica
-    ) {
+    package func applySettings(of new: Topology, after old: Topology?, _ replica: LocalReplica) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
         let eviction = limits.eviction
         apply(new.settings)

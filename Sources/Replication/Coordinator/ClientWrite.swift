@@ -66,8 +66,7 @@ package struct ClientWrite {
     }
 
     private func response(
-        to outcome: WriteCoordinator.Outcome, of write: WriteCoordinator,
-        _ context: NodeContext
+        to outcome: WriteCoordinator.Outcome, of write: WriteCoordinator, _ context: NodeContext
     ) -> Response {
         var failure: GrepvineError
         switch outcome {
@@ -88,8 +87,7 @@ package struct ClientWrite {
                 .conflict, cause: cause, outcome: .unknown, version: write.version)
         case .failed(let quorumFailure) where quorumFailure.code == .badRequest && version != nil:
             let cause = "retry rejected: the value, type or expiry differs from the first attempt"
-            failure = GrepvineError(
-                .badRequest, cause: cause, outcome: .unknown, version: version)
+            failure = GrepvineError(.badRequest, cause: cause, outcome: .unknown, version: version)
         case .failed(let quorumFailure):
             failure = context.failure(for: quorumFailure)
             if mayHaveStored { failure = failure.indefinite }

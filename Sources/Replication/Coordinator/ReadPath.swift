@@ -80,8 +80,7 @@ package struct ReadPath: ~Copyable {
             bytesHeld <= context.limits.maxPendingBytes
         else {
             context.metrics.overloaded += 1
-            return finish(
-                read, with: .failed(.tooManyPending(owners, level)), context, replica)
+            return finish(read, with: .failed(.tooManyPending(owners, level)), context, replica)
         }
         let id = context.nextID()
         let requests = read.coordinator.start()
@@ -298,8 +297,7 @@ package struct ReadPath: ~Copyable {
     }
 
     mutating func proceed(
-        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch step {
         case .wait: skipSilentHolder(of: id, context, replica)
@@ -593,8 +591,7 @@ extension ReadPath {
     /// Reports a read for which enough other replicas have returned the same version. Falls back to
     /// the general path if the local replica disagrees.
     private mutating func finishQuorumRead(
-        _ index: Int, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let read = fastPath[index]
         fastPath.finish(at: index)
@@ -1023,8 +1020,7 @@ extension ReadPath {
 
     /// Handles a replica's batch of versions. Returns false if the body is malformed.
     package mutating func handleVersionBatchReply(
-        _ body: RawSpan, from owner: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ body: RawSpan, from owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard body.byteCount % 24 == 0 else { return false }
         let peer = context.peers.position(of: owner)
@@ -1111,8 +1107,7 @@ extension ReadPath {
     ///
     /// - Parameter found: The record that another replica has sent; by default the buffered one.
     private mutating func finish(
-        _ index: Int, with found: RecordView? = nil, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ index: Int, with found: RecordView? = nil, _ context: NodeContext, _ replica: LocalReplica
     ) {
         if let buffered = takeBufferedRecord(of: index), found == nil {
             // The record was validated when it arrived.
@@ -1178,9 +1173,7 @@ extension ReadPath {
     }
 
     /// Restarts a fast-path read on the general path.
-    mutating func fallBack(
-        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    mutating func fallBack(_ index: Int, _ context: NodeContext, _ replica: LocalReplica) {
         let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
         defer { context.enter(outer) }
         _ = takeBufferedRecord(of: index)
@@ -1208,9 +1201,7 @@ extension ReadPath {
 
     /// Moves reads that have waited for the retry interval to the general path, which retries each
     /// of them individually, and hedges the slow ones.
-    package mutating func wake(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         let cutoff = context.now.instant - context.timeouts.retry
         while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
             recordTimeout(of: fastPath[oldest], context)

@@ -193,8 +193,7 @@ package struct WritePath: ~Copyable {
             // A read repair for an atomic command fails instead of waiting when a Paxos promise
             // blocks it. The promise belongs to a later command, which may itself be waiting for
             // this one.
-            let step = write.coordinator.receive(
-                reply, from: owner)
+            let step = write.coordinator.receive(reply, from: owner)
             guard reply.awaitsPromise, write.isRepair, write.ballot != nil else { return step }
             return write.coordinator.fail(.conflict)
         }
@@ -257,8 +256,7 @@ package struct WritePath: ~Copyable {
     }
 
     mutating func proceed(
-        _ id: UInt64, _ step: WriteCoordinator.Step, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ id: UInt64, _ step: WriteCoordinator.Step, _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch step {
         case .wait: break
@@ -334,15 +332,11 @@ package struct WritePath: ~Copyable {
     /// Stops tracking a write, and hands it to hinted handoff for the replicas that still lack it
     /// (rule H1). If no replica is known to hold the write, a hint would apply a write that was
     /// reported as failed, so the partition is marked for anti-entropy instead.
-    private mutating func retire(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func retire(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
         guard let write = generalPath.remove(id) else { return }
         // This node was paused while the other replicas accepted the write. No other node has a
         // hint for it, so store the record now.
-        if write.coordinator.isLocalWritePending,
-            replica.merge(write, context) != .accepted
-        {
+        if write.coordinator.isLocalWritePending, replica.merge(write, context) != .accepted {
             replica.markBehind(write.partition, context)
         }
         let missing = write.coordinator.missing
@@ -478,9 +472,7 @@ extension WritePath {
     }
 
     /// Restarts a write under a new attempt ID, so that replies from the old epoch are ignored.
-    private mutating func restart(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func restart(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
         guard var write = generalPath.remove(id) else { invariantFailure("write \(id) is unknown") }
         let owners = context.topology?.owners(of: write.partition) ?? []
         let local = context.localQuorum(of: write.partition, at: write.coordinator.level)
@@ -862,8 +854,7 @@ extension WritePath {
     ///   - isAccept: Whether the write is phase 2 of Paxos.
     @inline(__always)
     private func skippedOwners(
-        of partition: Partition, others: Int, isAccept: Bool,
-        _ context: NodeContext
+        of partition: Partition, others: Int, isAccept: Bool, _ context: NodeContext
     ) -> UInt16? {
         var skipped: UInt16 = 0
         for rotation in 0..<others {
@@ -883,8 +874,7 @@ extension WritePath {
 
     /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
     package mutating func handleWriteBatchReply(
-        _ body: RawSpan, from owner: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ body: RawSpan, from owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard body.byteCount % 8 == 0 else { return false }
         let peer = context.peers.position(of: owner)
@@ -919,9 +909,7 @@ extension WritePath {
     /// record to finish the write.
     ///
     /// - Parameter peer: The replica's index in the peer table.
-    private mutating func recordAck(_ peer: Int, for index: Int, _ context: NodeContext)
-        -> Bool
-    {
+    private mutating func recordAck(_ peer: Int, for index: Int, _ context: NodeContext) -> Bool {
         let partition = fastPath[index].hash.partition
         guard let ownerIndex = context.routes.preference(ofPeer: peer, in: partition) else {
             return false
@@ -933,9 +921,7 @@ extension WritePath {
 
     /// Stores the record locally if this node is an owner, and replies to the client. Falls back to
     /// the general path if the local replica rejects the record.
-    private mutating func finish(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func finish(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
         guard let index = fastPath.index(of: id) else { return }  // It has fallen back meanwhile.
         let write = fastPath[index]
         if write.isLocalOwner {

@@ -98,9 +98,7 @@ struct EvictionRole {
         return context.topology?.members.contains { context.knowsReads($0.id) } ?? false
     }
 
-    private static func isNeededForQuorum(of partition: Partition, _ context: NodeContext)
-        -> Bool
-    {
+    private static func isNeededForQuorum(of partition: Partition, _ context: NodeContext) -> Bool {
         guard let topology = context.topology else { return true }
         let others = topology.owners(of: partition).count { context.knowsReads($0) }
         return others < topology.repliesNeeded(at: .quorum, for: partition)

@@ -107,8 +107,7 @@ extension ClockSkewMonitor {
     }
 
     package func handleClock(
-        _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?,
-        _ context: NodeContext
+        _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?, _ context: NodeContext
     ) {
         var message = ClockReplyMessage(reading: context.time.reading(at: context.now.instant))
         (message.grantsLease, message.nextCouncil) = (grant != nil, grant?.nextCouncil ?? [])

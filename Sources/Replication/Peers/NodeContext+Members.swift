@@ -60,8 +60,7 @@ extension NodeContext {
             var peer =
                 peers[id]
                 ?? PeerState(
-                    id: id, outbox: Outbox(limit: limits.maxPeerOutputBytes),
-                    now: now.instant)
+                    id: id, outbox: Outbox(limit: limits.maxPeerOutputBytes), now: now.instant)
             peer.name = wanted[id]!.name
             peer.address = wanted[id]!.address
             // Until gossip has heard from a peer, only its connection determines whether it is
@@ -84,9 +83,7 @@ extension NodeContext {
         case .none: return false
         case .all: return true
         case .zones:
-            let zone =
-                gossip.member(peer)?.metadata.zone ?? topology?.member(peer)?.zone
-                ?? ""
+            let zone = gossip.member(peer)?.metadata.zone ?? topology?.member(peer)?.zone ?? ""
             return !zone.isEmpty && !configuration.zone.isEmpty
                 && zone != configuration.zone
         }
@@ -99,8 +96,7 @@ extension NodeContext {
 
     /// Marks a peer as connected. Returns false if it is unknown or was connected already.
     package func linkUp(_ peer: NodeID) -> Bool {
-        guard let index = peers.position(of: peer), !peers.all[index].isConnected
-        else {
+        guard let index = peers.position(of: peer), !peers.all[index].isConnected else {
             return false
         }
         peers.all[index].isConnected = true
@@ -184,8 +180,7 @@ extension NodeContext {
             protocolVersion: version, cluster: configuration.cluster,
             clusterID: topology?.clusterID, node: id, name: configuration.name,
             epoch: topology?.epoch ?? 0)
-        welcome.keepsAllInMemory =
-            limits.maxMemory == nil || evicts || !isPersistent
+        welcome.keepsAllInMemory = limits.maxMemory == nil || evicts || !isPersistent
         return .success(welcome)
     }
 

@@ -72,9 +72,7 @@ extension NodeContext {
 extension LocalReplica {
     /// Withholds a record from a peer if it may belong to a change that was partly lost. Returns
     /// false if the record must be merged as usual.
-    func withhold(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
-        -> Bool
-    {
+    func withhold(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext) -> Bool {
         guard record.isChunkTombstone || (!record.isTombstone && record.contentType.isChunked),
             partitions.isRecovering(record.partition),
             withheld.precedesRestart(record.clock, at: context.now),
@@ -91,9 +89,7 @@ extension LocalReplica {
     ///
     /// - Returns: false if the store is full, in which case the partition goes on recovering.
     @discardableResult
-    func settleWithheldRecords(in partition: Partition, _ context: NodeContext)
-        -> Bool
-    {
+    func settleWithheldRecords(in partition: Partition, _ context: NodeContext) -> Bool {
         // The key of an older record may have been deleted, and its tombstone purged.
         let (stable, isOwner) = (horizons[partition].stable, context.isOwner(of: partition))
         withheld.removeAll(in: partition) { !isOwner || $0.version.clock <= stable }

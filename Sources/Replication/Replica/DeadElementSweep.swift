@@ -69,8 +69,7 @@ struct DeadElementSweep {
 
     /// Starts to remove the dead elements of a collection. Returns true if it has none.
     private mutating func clean(
-        _ candidate: inout Candidate, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ candidate: inout Candidate, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         let key = candidate.key
         guard replica.store.find(key)?.isLive(at: cutoff) == true else { return true }

@@ -160,9 +160,7 @@ extension LocalReplica {
 
     /// Returns a copy of the key's record, loading its value from disk if necessary; nil for a
     /// witness.
-    func loadRecord(_ key: GrepvineKey, _ partition: Partition, _ context: NodeContext)
-        -> Record?
-    {
+    func loadRecord(_ key: GrepvineKey, _ partition: Partition, _ context: NodeContext) -> Record? {
         key.bytes.withUnsafeBytes { bytes in
             load(bytes, store.hash(of: bytes, partition: partition), context)
                 .flatMap { $0.isWitness ? nil : $0.record }
@@ -292,8 +290,7 @@ extension LocalReplica {
         expiry: GrepvineTime?,
         level: GrepvineConsistency?, _ context: NodeContext
     ) -> LocalWrite {
-        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
-        else {
+        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize else {
             return .needsCoordinator
         }
         guard context.isSoleOwner else {

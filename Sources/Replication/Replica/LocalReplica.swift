@@ -241,8 +241,7 @@ extension LocalReplica {
     /// - Returns: true if the flush is complete. Otherwise `ComponentEvent.flushPersisted` follows
     ///   when the next checkpoint is on disk.
     package func flush(
-        upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID,
-        _ context: NodeContext
+        upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID, _ context: NodeContext
     ) -> Bool {
         flushSuspensions.flushedUpTo = max(flushSuspensions.flushedUpTo, limit)
         for partition in Partition.all { reset(partition, upTo: limit) }
@@ -254,9 +253,7 @@ extension LocalReplica {
 
     /// Joins a round of tombstone GC: rejects writes with timestamps up to `limit` from now on,
     /// then returns the digest of the records up to `limit`.
-    func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp)
-        -> PartitionDigest
-    {
+    func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp) -> PartitionDigest {
         horizons.joinRound(partition, upTo: limit)
         store.evictionTime = max(store.evictionTime, limit.wall)
         return store.digest(of: partition, upTo: limit)
@@ -294,8 +291,7 @@ extension LocalReplica {
 extension LocalReplica {
     /// Makes and logs a Paxos promise. Returns false if a higher one exists or the log is full.
     private func recordPromise(
-        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
-        _ context: NodeContext
+        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash, _ context: NodeContext
     ) -> Bool {
         invariant(
             partitions.countsForQuorum(hash.partition), rule: "C4",
@@ -356,9 +352,7 @@ extension LocalReplica {
     }
 
     /// Releases a promise. If the log is full, a restart revives it until it is overdue.
-    package func release(
-        _ message: PromiseReleaseMessage, _ context: NodeContext
-    ) {
+    package func release(_ message: PromiseReleaseMessage, _ context: NodeContext) {
         let (ballot, hash) = (message.ballot, store.hash(of: message.key))
         if promises.release(ballot, of: hash), !context.isSoleOwner {
             _ = persistence.append(.released(ballot, message.key), to: &store)
@@ -477,9 +471,7 @@ extension LocalReplica {
     }
 
     /// Evicts for another owner, which may not decide evictions itself.
-    package func makeRoom(
-        _ request: RoomRequestMessage, for peer: NodeID, _ context: NodeContext
-    ) {
+    package func makeRoom(_ request: RoomRequestMessage, for peer: NodeID, _ context: NodeContext) {
         guard let topology = context.topology, !evictionRole.isDeferring,
             !topology.partitions(sharedBy: context.id, and: peer).isEmpty
         else { return }
@@ -591,9 +583,7 @@ extension LocalReplica {
 
     func requestCheckpoint() -> UInt64 { persistence.requestCheckpoint() }
 
-    package func checkpointWasWritten(
-        _ metadataSequence: UInt64, _ context: NodeContext
-    ) {
+    package func checkpointWasWritten(_ metadataSequence: UInt64, _ context: NodeContext) {
         persistence.checkpointWasWritten(metadataSequence, context)
     }
 
@@ -676,9 +666,7 @@ extension LocalReplica {
         }
     }
 
-    func merge(_ write: PendingWrite, _ context: NodeContext)
-        -> WriteCoordinator.Reply
-    {
+    func merge(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
         // No peer is known to have accepted the record, so it may have been derived from a stale one.
         guard write.base == nil else {
             return write.record.withUnsafeBytes { bytes in
@@ -711,9 +699,7 @@ extension LocalReplica {
         return resolveOwnWrite(reply, record, hash, context)
     }
 
-    func mergeOwn(_ write: PendingWrite, _ context: NodeContext)
-        -> WriteCoordinator.Reply
-    {
+    func mergeOwn(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
         let reply = merge(write, context)
         guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
             return reply
@@ -864,9 +850,7 @@ extension LocalReplica {
     ///
     /// - Returns: true if the partition was reset in this way.
     @discardableResult
-    func adoptHorizon(
-        _ horizon: PurgeHorizon, of partition: Partition, _ context: NodeContext
-    )
+    func adoptHorizon(_ horizon: PurgeHorizon, of partition: Partition, _ context: NodeContext)
         -> Bool
     {
         guard stores(partition, context), context.clock.observe(horizon.limit, at: context.now.wall)
@@ -1315,9 +1299,7 @@ extension LocalReplica {
     /// Records that the partition may lack acknowledged writes.
     ///
     /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
-    func markBehind(
-        _ partition: Partition, delay: Duration = .zero, _ context: NodeContext
-    ) {
+    func markBehind(_ partition: Partition, delay: Duration = .zero, _ context: NodeContext) {
         // No write is acknowledged without a sole owner, and no comparison could clear its mark.
         guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
         partitions.missed.markBehind(partition, before: context.now.instant + delay)

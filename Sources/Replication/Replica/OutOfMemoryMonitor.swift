@@ -40,9 +40,7 @@ package struct OutOfMemoryMonitor {
 
     /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
     /// Anonymous users can read the text, so it has no size that depends on compression.
-    package func problem(_ context: NodeContext, _ replica: LocalReplica)
-        -> String?
-    {
+    package func problem(_ context: NodeContext, _ replica: LocalReplica) -> String? {
         if let age = context.metrics.disk?.syncAge, age >= .seconds(5) {
             return "the disk does not respond: a sync has been running for"
                 + " \(age.components.seconds) s"

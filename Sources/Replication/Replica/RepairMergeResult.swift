@@ -23,8 +23,7 @@ struct RepairMergeResult {
 extension LocalReplica {
     /// Whether a record from another owner can be merged now. If not, it must be copied again.
     func admits(
-        copy record: RecordView, _ hash: KeyHash, from sender: PurgeHorizon,
-        _ context: NodeContext
+        copy record: RecordView, _ hash: KeyHash, from sender: PurgeHorizon, _ context: NodeContext
     ) -> Bool {
         guard horizons.admits(record.clock, of: record.partition, from: sender) else {
             return false

@@ -54,8 +54,7 @@ package struct StoreMaintenance {
 
     /// Applies the worker's result, if there is one, and gives an idle worker its next job.
     mutating func compress(
-        after result: CompressionJob.Result?, _ store: inout RecordStore,
-        _ context: NodeContext
+        after result: CompressionJob.Result?, _ store: inout RecordStore, _ context: NodeContext
     ) {
         if let result { store.apply(result) } else if isCompressing { return }
         let job = store.nextCompressionJob()
@@ -64,9 +63,7 @@ package struct StoreMaintenance {
     }
 
     /// Updates whether this node may evict, which depends on the other members' settings.
-    private func updateEvictionMode(
-        _ store: inout RecordStore, _ context: NodeContext
-    ) {
+    private func updateEvictionMode(_ store: inout RecordStore, _ context: NodeContext) {
         let policy = context.limits.eviction
         store.setEvictionPolicy(
             evicts: policy != .noeviction, onlyExpiring: policy == .volatileS3fifo)

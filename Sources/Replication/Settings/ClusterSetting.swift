@@ -49,8 +49,7 @@ package struct ClusterSetting: Sendable {
             !$0.contains(false)
         },
         ClusterSetting(
-            "auto-remove-after", "auto.remove_after", \.rebalance.autoRemoveAfter,
-            .removalDelay
+            "auto-remove-after", "auto.remove_after", \.rebalance.autoRemoveAfter, .removalDelay
         ) { delays in
             let longest = delays.compactMap { $0.duration(isDisposable: false) }.max() ?? .zero
             return [.never, .automatic].first(where: delays.contains) ?? .after(longest)

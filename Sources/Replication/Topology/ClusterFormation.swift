@@ -48,9 +48,7 @@ package struct ClusterFormation {
 
     /// Forms the cluster if the expected number of nodes see one another and this node has the
     /// lowest ID. Does nothing if a visible node belongs to a cluster to which a seed may lead.
-    package mutating func formIfReady(
-        _ context: NodeContext, _ replica: LocalReplica
-    )
+    package mutating func formIfReady(_ context: NodeContext, _ replica: LocalReplica)
         -> Topology?
     {
         guard context.topology == nil else { return nil }
@@ -523,8 +521,7 @@ extension ClusterFormation {
         }
         let down = cluster.members.filter { context.gossip.member($0.id)?.liveness != .alive }
             .map { context.gossip.member($0.id)?.name ?? $0.name }
-        let prefix =
-            "cluster \(cluster.cluster) has no member called \(configuration.name)"
+        let prefix = "cluster \(cluster.cluster) has no member called \(configuration.name)"
         guard configuration.replaces == nil else {
             return "\(prefix), and has no member to replace of the name given with --replace"
                 + (down.isEmpty ? "" : " (down: \(down.shortList))")

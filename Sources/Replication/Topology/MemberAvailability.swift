@@ -30,9 +30,7 @@ extension NodeContext {
     /// only if the master precedes it among the owners, which rules out a cycle of redirections
     /// between nodes that disagree. A plan changes that order, so a present or future owner does
     /// not redirect until the partition has its final owners.
-    package func redirectionTarget(for partition: Partition, _ replica: LocalReplica)
-        -> NodeID?
-    {
+    package func redirectionTarget(for partition: Partition, _ replica: LocalReplica) -> NodeID? {
         guard !routes.isPreferredOwner(of: partition), let master = master(of: partition, replica)
         else { return nil }
         let owners = topology?.owners(of: partition) ?? []
@@ -55,9 +53,7 @@ extension NodeContext {
     }
 
     /// Returns a member's availability. A peer without a Redis port counts as unavailable.
-    package func availability(of member: NodeID, _ replica: LocalReplica)
-        -> MemberAvailability
-    {
+    package func availability(of member: NodeID, _ replica: LocalReplica) -> MemberAvailability {
         if member == id { return replica.isInSync ? .inSync : .recovering }
         guard let peer = peers[member], peer.isReachable, let seen = gossip.member(member),
             seen.metadataVersion == 0 || seen.metadata.respPort > 0

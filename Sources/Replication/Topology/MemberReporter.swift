@@ -10,9 +10,7 @@ package struct MemberReporter {
 
     package init() {}
 
-    private func report(_ context: NodeContext, _ replica: LocalReplica)
-        -> MemberReport
-    {
+    private func report(_ context: NodeContext, _ replica: LocalReplica) -> MemberReport {
         MemberReport(
             settings: MemberSettings(context.configuration), isInSync: replica.isInSync,
             knowsNonEvictingMember: SettingsComparison(context)?.knowsNonEvictingMember ?? false,
@@ -25,21 +23,15 @@ package struct MemberReporter {
             heldPartitions: replica.witnessRole.held)
     }
 
-    package func linkUp(
-        _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         sendReport(to: peer, context, replica)
     }
 
-    package func sendReport(
-        to peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package func sendReport(to peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         send(report(context, replica), to: peer, context)
     }
 
-    package mutating func broadcastIfChanged(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func broadcastIfChanged(_ context: NodeContext, _ replica: LocalReplica) {
         let report = report(context, replica)
         guard report != lastBroadcast else { return }
         lastBroadcast = report
@@ -59,9 +51,7 @@ package struct MemberReporter {
 
     /// Stores a peer's report. Returns true if it shows that this node has started from an old copy
     /// of its data directory.
-    package func handle(
-        _ message: MemberReportMessage, from peer: NodeID, _ context: NodeContext
-    )
+    package func handle(_ message: MemberReportMessage, from peer: NodeID, _ context: NodeContext)
         -> Bool
     {
         guard let index = context.peers.position(of: peer) else { return false }

@@ -44,9 +44,7 @@ package struct MembershipLease {
 
     /// Applies a topology. A new member has had no time to ask or to be asked, so its admission
     /// counts as a grant in both directions. A restart does not.
-    package mutating func adopt(
-        _ new: Topology, after old: Topology?, _ context: NodeContext
-    ) {
+    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: NodeContext) {
         renewedAt = renewedAt.filter { new.member($0.key.voter) != nil }
         if old == nil ? new.member(context.id)?.bootEpoch == context.bootEpoch : isHeld {
             for member in new.members where old?.member(member.id) == nil {
@@ -113,9 +111,7 @@ struct LeaseGrants {
 
     /// Extends a member's lease, unless this node has forgotten its votes, has voted to remove the
     /// member, or is about to.
-    mutating func grant(
-        to member: NodeID, _ context: NodeContext
-    ) -> MembershipLease.Grant? {
+    mutating func grant(to member: NodeID, _ context: NodeContext) -> MembershipLease.Grant? {
         if context.configuration.plantedBugs.contains(.renewedLease) {
             return MembershipLease.Grant(voter: context.id)
         }

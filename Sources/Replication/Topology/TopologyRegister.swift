@@ -197,9 +197,7 @@ package struct TopologyRegister {
         if highest.accepted == nil { context.markTopologyVerified() } else { propose(nil, context) }
     }
 
-    private mutating func advance(
-        _ current: Round, accepted: Topology?, _ context: NodeContext
-    ) {
+    private mutating func advance(_ current: Round, accepted: Topology?, _ context: NodeContext) {
         round = nil
         let promises = current.replies.values.compactMap { $0?.promised }
         invariant(

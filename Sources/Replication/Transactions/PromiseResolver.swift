@@ -71,9 +71,7 @@ package struct PromiseResolver {
 
     /// Resolves the transactions of the commit records and parts that have stayed since the last
     /// sweep. No intent leads to them if their coordinator failed just before it deleted them.
-    private mutating func sweepCommitRecords(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func sweepCommitRecords(_ context: NodeContext, _ replica: LocalReplica) {
         nextSweep = context.operationDeadline
         let earlier = swept
         swept = [:]

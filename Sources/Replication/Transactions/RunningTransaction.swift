@@ -172,8 +172,7 @@ final class RunningTransaction {
         // The name of the case, without the clients' data that it carries.
         let name = Mirror(reflecting: stage).children.first?.label ?? "\(stage)"
         invariantFailure(
-            rule: rule, "a transaction that is \(name) expects no \(event)",
-            file: file, line: line)
+            rule: rule, "a transaction that is \(name) expects no \(event)", file: file, line: line)
     }
 }
 

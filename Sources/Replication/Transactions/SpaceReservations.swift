@@ -128,8 +128,7 @@ struct SpaceClaim {
     /// Whether enough owners of every key have the space.
     func isGranted(at level: GrepvineConsistency) -> Bool {
         ownerSets.allSatisfy { owners, rule, _ in
-            owners.count { granted.contains($0) }
-                >= level.required(of: owners.count, under: rule)
+            owners.count { granted.contains($0) } >= level.required(of: owners.count, under: rule)
         }
     }
 }

@@ -76,8 +76,7 @@ package struct TransactionCoordinator {
     }
 
     private func startsWithoutLocks(
-        _ members: [TransactionGroup.Member], _ context: NodeContext,
-        _ replica: LocalReplica
+        _ members: [TransactionGroup.Member], _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         let transaction = members[0].transaction
         if transaction.blockTimeout != nil {

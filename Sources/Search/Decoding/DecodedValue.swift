@@ -184,9 +184,7 @@ package struct DecodedValue {
 
     /// Adds a layer. If it has wrappers, returns the text in which their contents replace them, and
     /// sets `columns` to the places of these contents.
-    private mutating func addLayer(_ text: DecodedText, _ columns: inout [Column])
-        -> DecodedText?
-    {
+    private mutating func addLayer(_ text: DecodedText, _ columns: inout [Column]) -> DecodedText? {
         let depth = Self.maxDepth - layers.count
         var (layer, inner) = (Layer(text: text), DecodedText(bytes: [], encodings: text.encodings))
         var (places, runs) = ([Column](), [ValueDecoder.Payload]())

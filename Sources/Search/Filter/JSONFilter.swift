@@ -253,9 +253,7 @@ package struct JSONFilter: Sendable {
 
     /// Joins two filters with `&&`. Each is parsed separately first, so that an unclosed quote in
     /// one cannot be closed by the other.
-    package static func joined(
-        _ first: String?, _ second: String
-    ) throws(PatternError) -> String {
+    package static func joined(_ first: String?, _ second: String) throws(PatternError) -> String {
         func operand(_ text: String) throws(PatternError) -> String {
             guard case .or? = try JSONFilter(text).expression else { return text }
             return "(\(text))"
@@ -266,8 +264,7 @@ package struct JSONFilter: Sendable {
         _ = try JSONFilter(text)
         guard text.utf8.count <= GrepFilter.maxTextLength else {
             throw PatternError(
-                "JSON paths exceed the limit of \(GrepFilter.maxTextLength) bytes in total",
-                at: 0)
+                "JSON paths exceed the limit of \(GrepFilter.maxTextLength) bytes in total", at: 0)
         }
         return text
     }

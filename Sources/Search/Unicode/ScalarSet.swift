@@ -16,8 +16,7 @@ struct ScalarSet: Hashable, Sendable {
         ranges = []
         for range in unordered.sorted(by: { $0.lowerBound < $1.lowerBound }) {
             if let last = ranges.last, range.lowerBound <= last.upperBound &+ 1 {
-                ranges[ranges.count - 1] =
-                    last.lowerBound...max(last.upperBound, range.upperBound)
+                ranges[ranges.count - 1] = last.lowerBound...max(last.upperBound, range.upperBound)
             } else {
                 ranges.append(range)
             }

@@ -161,9 +161,7 @@ extension BackupManifest {
 
     /// Lists the backup at `path`, or else the backups in its immediate subdirectories, oldest
     /// first. Also returns one error for each unreadable manifest.
-    package static func all(
-        at path: String
-    ) throws(DataDirectoryError) -> (
+    package static func all(at path: String) throws(DataDirectoryError) -> (
         found: [(path: String, manifest: BackupManifest)], corrupt: [DataDirectoryError]
     ) {
         if let manifest = try find(in: path) { return ([(path, manifest)], []) }

@@ -70,8 +70,7 @@ final class DiskWriter {
     private var sessionsAwaitingSync: [ServerSession] = []
     /// Sessions covered by the fsync in progress, each with the output offset that it may send
     /// afterwards.
-    private var syncingSessions: [(session: ServerSession, end: UInt64)] =
-        []
+    private var syncingSessions: [(session: ServerSession, end: UInt64)] = []
     private var nextSync = Instant.start
     private var nextCheckpoint = Instant.start
     /// The earliest time at which `disk-full` may be logged again.

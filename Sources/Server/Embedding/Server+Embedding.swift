@@ -343,8 +343,7 @@ extension GrepvineServer {
     fileprivate func accept(_ pipe: MemoryPipe, id: UInt64, certificateName: String?) {
         guard stopDeadline == nil else { return pipe.close() }
         let connection = Connection(
-            pipe, inputLimit: FrameHeader.maxFrameSize * 2,
-            outputLimit: .max)
+            pipe, inputLimit: FrameHeader.maxFrameSize * 2, outputLimit: .max)
         var rpc = RPCSession(id: nextSessionID(), address: "in-process")
         rpc.origin.certificate = certificates?.identity(named: certificateName)
         rpc.answered.frontend = .inProcess

@@ -66,9 +66,7 @@ extension GrepvineServer {
         return lastSessionID
     }
 
-    func makeSession(_ connection: Connection, acceptedBy listener: Listener)
-        -> ServerSession
-    {
+    func makeSession(_ connection: Connection, acceptedBy listener: Listener) -> ServerSession {
         let (id, address) = (nextSessionID(), connection.peer.description)
         if listener === listeners.rpc {
             return ServerSession(connection, id: id, rpc: RPCSession(id: id, address: address))

@@ -147,8 +147,7 @@ extension AccessControl {
 
     /// Checks a password or token. A caller keeps its identity if the login fails.
     package mutating func logIn(
-        _ caller: inout Caller, _ credentials: Credentials, _ id: RequestID,
-        _ context: NodeContext
+        _ caller: inout Caller, _ credentials: Credentials, _ id: RequestID, _ context: NodeContext
     )
         -> LoginResult
     {

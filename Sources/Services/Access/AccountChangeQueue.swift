@@ -82,16 +82,12 @@ package struct AccountChangeQueue {
         guard case .topology(let decided) = response else {
             return context.reply(response, to: queue.remove(at: index).request)
         }
-        queue[index].confirmation = (
-            decided.epoch, context.now.instant + Self.confirmationTimeout
-        )
+        queue[index].confirmation = (decided.epoch, context.now.instant + Self.confirmationTimeout)
         confirm(by: reports, context)
     }
 
     /// Answers the changes that every reachable member has applied, or whose time is up.
-    package mutating func confirm(
-        by reports: [NodeID: RebalanceReport], _ context: NodeContext
-    ) {
+    package mutating func confirm(by reports: [NodeID: RebalanceReport], _ context: NodeContext) {
         for pending in queue {
             guard let (epoch, deadline) = pending.confirmation else { continue }
             let missing = (context.topology?.members.map(\.id) ?? []).filter {

@@ -94,9 +94,7 @@ struct LoginQueue {
     }
 
     /// Answers the attempts whose delay has passed.
-    mutating func release(
-        _ table: AccountTable, _ log: inout AccessLog, _ context: NodeContext
-    ) {
+    mutating func release(_ table: AccountTable, _ log: inout AccessLog, _ context: NodeContext) {
         let now = context.now
         if !penalties.isEmpty {
             penalties = penalties.filter { now.instant < $0.value.until + Self.penaltyLifetime }
@@ -137,8 +135,7 @@ struct LoginQueue {
     }
 
     private func refuse(
-        _ attempt: Attempt, _ table: AccountTable, _ log: inout AccessLog,
-        _ context: NodeContext
+        _ attempt: Attempt, _ table: AccountTable, _ log: inout AccessLog, _ context: NodeContext
     ) {
         // An unknown name may be a password that was typed into the wrong field.
         let name = attempt.source.user

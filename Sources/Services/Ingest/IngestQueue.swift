@@ -159,9 +159,7 @@ package struct IngestQueue {
     }
 
     /// Returns the write of the batch's next document; nil if that is rejected or deferred.
-    package mutating func takeDocument(of batch: Int, _ context: NodeContext)
-        -> DocumentWrite?
-    {
+    package mutating func takeDocument(of batch: Int, _ context: NodeContext) -> DocumentWrite? {
         slice.count -= 1
         return batches[batch].takeDocument(budget: &slice.size, context)
     }

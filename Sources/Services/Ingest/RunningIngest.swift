@@ -55,9 +55,7 @@ package struct RunningIngest {
     /// Returns the write of the next document; nil if that is rejected or deferred.
     ///
     /// - Parameter budget: Reduced by the bytes of the document and its key.
-    mutating func takeDocument(budget: inout Int, _ context: NodeContext)
-        -> DocumentWrite?
-    {
+    mutating func takeDocument(budget: inout Int, _ context: NodeContext) -> DocumentWrite? {
         let entry = batch.documents.entries[next]
         defer {
             next += 1

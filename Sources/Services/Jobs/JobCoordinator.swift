@@ -252,8 +252,7 @@ extension JobCoordinator {
     }
 
     private mutating func listJobs(
-        for caller: JobCaller, _ context: NodeContext,
-        then finish: @escaping Completion<JobReport>
+        for caller: JobCaller, _ context: NodeContext, then finish: @escaping Completion<JobReport>
     ) {
         readRecord(JobIndex.recordName, context) {
             (result: Result<JobIndex?, GrepvineError>, jobs) in
@@ -723,9 +722,7 @@ extension JobCoordinator {
         }
     }
 
-    private mutating func failWithoutQuery(
-        _ job: Job, _ lease: JobLease, _ context: NodeContext
-    ) {
+    private mutating func failWithoutQuery(_ job: Job, _ lease: JobLease, _ context: NodeContext) {
         let error = JobError(
             code: GrepvineError.Code.dataLoss.rawValue, message: "the query is lost")
         let progress = JobProgress(counts: job.parts[lease.part].counts, errors: [error])
@@ -739,9 +736,7 @@ extension JobCoordinator {
 
     /// Begins a step of the attempt, and returns false if none is due. The node then calls
     /// `issueCommand` while it has capacity, and `endStep`.
-    package mutating func beginStep(_ accounts: AccountTable, _ context: NodeContext)
-        -> Bool
-    {
+    package mutating func beginStep(_ accounts: AccountTable, _ context: NodeContext) -> Bool {
         guard var attempt, attempt.nextStep <= context.now.instant else { return false }
         if attempt.ending == nil,
             !accounts.authorizes(attempt.owner, to: attempt.work.action, at: context.now.wall)

@@ -73,9 +73,7 @@ extension KeyringSync {
         wait(for: query, id, context)
     }
 
-    private mutating func wait(
-        for query: PendingRequest, _ id: UInt64, _ context: NodeContext
-    ) {
+    private mutating func wait(for query: PendingRequest, _ id: UInt64, _ context: NodeContext) {
         queries[id] = query
         if query.waiting.isEmpty { return proceed(id, context) }
         context.timers.add(.keyring(KeyringRequestID(id)), due: context.now.instant + Self.timeout)
@@ -128,9 +126,7 @@ extension KeyringSync {
         return true
     }
 
-    private mutating func install(
-        _ ring: KeyringMetadata, cause: String, _ context: NodeContext
-    ) {
+    private mutating func install(_ ring: KeyringMetadata, cause: String, _ context: NodeContext) {
         self.ring = ring
         context.perform(.keyring(.install(ring)))
         context.log(
@@ -156,8 +152,7 @@ extension KeyringSync {
 
     /// Passes a peer's encrypted keyring to the runtime for decryption.
     package mutating func handleKeyringOffer(
-        _ envelope: RawSpan, _ request: UInt64, from peer: NodeID,
-        _ context: NodeContext
+        _ envelope: RawSpan, _ request: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
         let bytes = [UInt8](copying: envelope.extracting(first: 1024))
         context.perform(.keyring(.decryptOffer(bytes, from: peer, request: request)))
@@ -165,8 +160,7 @@ extension KeyringSync {
 
     /// Records a peer's keyring state, and starts an exchange if either side has a newer keyring.
     package mutating func handleKeyringState(
-        _ message: KeyringStateMessage, _ request: UInt64, from peer: NodeID,
-        _ context: NodeContext
+        _ message: KeyringStateMessage, _ request: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
         guard context.peers.position(of: peer) != nil else { return }
         peerKeyrings[peer] = message
@@ -179,9 +173,7 @@ extension KeyringSync {
         stopWaiting(for: peer, context)
     }
 
-    private mutating func offerOrWarn(
-        _ peer: NodeID, _ request: UInt64, _ context: NodeContext
-    ) {
+    private mutating func offerOrWarn(_ peer: NodeID, _ request: UInt64, _ context: NodeContext) {
         guard let mine = ring, let theirs = peerKeyrings[peer]?.ring,
             mine.sharedKey(with: theirs.keys) == nil
         else {

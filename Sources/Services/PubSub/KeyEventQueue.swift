@@ -45,9 +45,7 @@ struct KeyEventQueue {
 
     var isFull: Bool { own.isFull }
 
-    mutating func add(
-        _ change: KeyChange, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    mutating func add(_ change: KeyChange, _ context: NodeContext, _ replica: LocalReplica) {
         guard let master = context.master(of: change.partition, replica) else { return }
         if change.isCopy, context.now.wall - change.version.clock.wall > context.timeouts.operation
         {
@@ -63,8 +61,7 @@ struct KeyEventQueue {
 
     /// Records that the store has dropped changes of these partitions.
     mutating func recordOverflow(
-        in partitions: PartitionSet, _ context: NodeContext,
-        _ replica: LocalReplica
+        in partitions: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for partition in partitions.elements where !hasLoss {
             hasLoss = context.master(of: partition, replica) == context.id
@@ -90,8 +87,7 @@ struct KeyEventQueue {
 
     /// Removes the changes that have another master now, and keeps its own among them.
     private mutating func takeOver(
-        _ events: inout Events, from former: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ events: inout Events, from former: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let items = events.items
         events = Events(overflowedAt: events.overflowedAt)

@@ -67,9 +67,7 @@ struct MessageStreams {
     }
 
     /// Keeps a message for a subscriber. Returns false if that is not a stream.
-    mutating func add(
-        _ message: PublishedMessage, for subscriber: UInt64, _ context: NodeContext
-    )
+    mutating func add(_ message: PublishedMessage, for subscriber: UInt64, _ context: NodeContext)
         -> Bool
     {
         guard let number = UInt32(exactly: .max - subscriber), streams[number] != nil else {

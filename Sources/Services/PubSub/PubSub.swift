@@ -152,8 +152,7 @@ package struct PubSub {
     }
 
     package mutating func handlePublish(
-        _ message: PublishMessage, _ requestID: UInt64, from peer: NodeID,
-        _ context: NodeContext
+        _ message: PublishMessage, _ requestID: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
         guard !publications.hasPassed(message.position, of: peer) else { return }
         if let gap = publications.advance(to: message.position, of: peer, isMessage: true) {
@@ -254,8 +253,7 @@ package struct PubSub {
     }
 
     package func handleSubscribers(
-        _ query: SubscribersQuery, _ requestID: UInt64, from peer: NodeID,
-        _ context: NodeContext
+        _ query: SubscribersQuery, _ requestID: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
         let reply = SubscribersReplyMessage(subscriptions.counts(query))
         _ = context.send(reply, requestID, to: peer)
@@ -387,9 +385,7 @@ extension PubSub {
         for peer in reachablePeers(context) { sendStatus(to: peer, context) }
     }
 
-    private mutating func updateFilter(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func updateFilter(_ context: NodeContext, _ replica: LocalReplica) {
         let now = context.now.instant
         let others: KeyChangeBuffer.Filter =
             now < peerWriteInterestUntil ? .writes : now < peerInterestUntil ? .removals : .none
@@ -400,8 +396,7 @@ extension PubSub {
 
     /// Keeps the changes that subscribers need.
     package mutating func collect(
-        _ batch: KeyChangeBuffer.Batch, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ batch: KeyChangeBuffer.Batch, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard wantedKeyEvents > .none else { return }
         if batch.droppedCount > 0 {
@@ -417,9 +412,7 @@ extension PubSub {
 
     /// Publishes the keyspace events of the partitions in which Redis Cluster clients see this node
     /// as the master.
-    package mutating func publishKeyEvents(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func publishKeyEvents(_ context: NodeContext, _ replica: LocalReplica) {
         keyEvents.review(context, replica)
         for change in isBacklogged ? [] : keyEvents.takeChanges() {
             if let name = change.kind.name {

@@ -326,8 +326,7 @@ extension ClusterView {
 extension Rebalancer {
     /// Reports the current topology or, without changing anything, the one that starts `change`.
     package func report(
-        after change: TopologyChange?, _ context: NodeContext,
-        _ replica: LocalReplica
+        after change: TopologyChange?, _ context: NodeContext, _ replica: LocalReplica
     ) -> Response? {
         respond(context, replica) { (view) throws(GrepvineError) -> Response in
             if let change { return .topologyReport(try view.report(after: change)) }

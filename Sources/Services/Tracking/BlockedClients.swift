@@ -313,8 +313,7 @@ package struct BlockedClients {
 
     /// Implements CLIENT UNBLOCK. Returns false if the client is not blocked.
     package mutating func unblock(
-        _ session: UInt64, withError: Bool, _ tracker: inout KeyTracker,
-        _ context: NodeContext
+        _ session: UInt64, withError: Bool, _ tracker: inout KeyTracker, _ context: NodeContext
     ) -> Bool {
         guard let request = requests(where: { $0.session == session && $1.line != nil }).first
         else { return false }

@@ -187,9 +187,7 @@ package struct HolderTable {
     }
 
     /// Brings `checked` up to date with the states of the partitions.
-    private mutating func checkNewPartitions(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func checkNewPartitions(_ context: NodeContext, _ replica: LocalReplica) {
         for partition in Partition.all {
             if !replica.state(of: partition, context).countsForQuorum {
                 checked.remove(partition)

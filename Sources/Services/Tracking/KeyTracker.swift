@@ -135,9 +135,7 @@ extension KeyTracker {
         }
     }
 
-    package mutating func poll(
-        _ id: RequestID, after sequence: UInt64, _ context: NodeContext
-    ) {
+    package mutating func poll(_ id: RequestID, after sequence: UInt64, _ context: NodeContext) {
         open(id.session, nil, context)
         if let earlier = clients[id.session]?.poll {
             let failure = GrepvineError.notApplied(
@@ -543,8 +541,7 @@ extension KeyTracker {
     }
 
     package mutating func finish(
-        _ transaction: TrackedTransaction, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ transaction: TrackedTransaction, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let (session, now) = (transaction.session, context.now.instant)
         guard let options = clients[session]?.options else { return }
@@ -595,8 +592,7 @@ extension KeyTracker {
     /// Returns the next time at which a value changes without a write, because it or one of its
     /// hash fields expires.
     private func nextExpiry(
-        of value: StoredValue, at key: GrepvineKey, _ context: NodeContext,
-        _ replica: LocalReplica
+        of value: StoredValue, at key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) -> GrepvineTime? {
         // A field that has just expired may still be in the reply.
         let since = context.now.wall + (.zero - Self.maxReadTime)

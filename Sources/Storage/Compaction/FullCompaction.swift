@@ -19,9 +19,7 @@ struct FullCompaction {
         (successors[serial, default: [:]][id], compressors) = (successor, [:])
     }
 
-    mutating func compress(_ record: RecordView, with dictionary: ValueDictionary)
-        -> [UInt8]
-    {
+    mutating func compress(_ record: RecordView, with dictionary: ValueDictionary) -> [UInt8] {
         let key = ObjectIdentifier(dictionary.content)
         let compressor = compressors[key] ?? BlockCompressor(dictionary.content)
         (compressors[key], work) = (compressor, work + record.size)

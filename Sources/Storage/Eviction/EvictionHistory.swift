@@ -160,9 +160,7 @@ struct EvictionHistory {
         return (table.base + first).assumingMemoryBound(to: UInt64.self)
     }
 
-    private func bucket(
-        of id: UInt64, _ partition: Partition
-    ) -> UnsafeMutablePointer<UInt64>? {
+    private func bucket(of id: UInt64, _ partition: Partition) -> UnsafeMutablePointer<UInt64>? {
         words(of: partition).map { $0 + Int(id % UInt64(buckets)) * Self.ways * 2 }
     }
 }

@@ -107,9 +107,7 @@ struct IndexPage {
         return nil
     }
 
-    private func lastSlot(
-        of line: UnsafeMutablePointer<UInt64>
-    ) -> UnsafeMutablePointer<UInt64> {
+    private func lastSlot(of line: UnsafeMutablePointer<UInt64>) -> UnsafeMutablePointer<UInt64> {
         var index = Self.lineSlots - 1
         while index > 0, line[index] == 0 { index -= 1 }
         return line + index

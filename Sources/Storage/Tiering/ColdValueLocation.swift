@@ -24,9 +24,7 @@ extension RecordStore {
 
     /// Returns the cold values of these keys that are not in the page cache, so that reading them
     /// would block.
-    package func nonResidentValues(
-        of keys: some Sequence<Prefetch>
-    ) -> [ColdValueLocation] {
+    package func nonResidentValues(of keys: some Sequence<Prefetch>) -> [ColdValueLocation] {
         var values: [ColdValueLocation] = []
         for key in keys where key.use == .value {
             index.forEachCandidate(for: key.hash) { candidate in

@@ -49,8 +49,7 @@ extension RecordView {
     }
 
     var hasValidChecksum: Bool {
-        checksum
-            == RecordWriter.checksum(start, contentEnd)
+        checksum == RecordWriter.checksum(start, contentEnd)
     }
 
     /// A tombstone with the maximum value length, returned in place of a record with a corrupt

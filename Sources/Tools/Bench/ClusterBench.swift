@@ -23,8 +23,7 @@ struct ClusterBench {
 
     private func run(_ direct: GrepvineClient, _ proxied: GrepvineClient) async throws -> ExitCode {
         let mode = values[.mode]
-        var report = BenchReport(
-            try await (mode == .proxy ? proxied : direct).topology(), values)
+        var report = BenchReport(try await (mode == .proxy ? proxied : direct).topology(), values)
         let workload = BenchWorkload(direct, values)
         let routes: [Route] = [(.proxy, BenchWorkload(proxied, values)), (.direct, workload)]
         defer { showProgress("") }

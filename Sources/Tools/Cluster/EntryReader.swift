@@ -30,9 +30,7 @@ package struct EntryReader {
     /// Returns the next entries in order. Keys that have been deleted since they were listed are
     /// omitted. A collection that cannot be reassembled yields a failure, so that it does not
     /// prevent the other keys from being read.
-    package mutating func next(
-        _ client: GrepvineClient
-    ) async throws(GrepvineError) -> [(
+    package mutating func next(_ client: GrepvineClient) async throws(GrepvineError) -> [(
         key: GrepvineKey, result: Result<StoredEntry, GrepvineError>
     )] {
         if unread.isEmpty { unread = try await nextPage(client)[...] }
@@ -45,8 +43,7 @@ package struct EntryReader {
         }
         unread.removeFirst(batch.count)
         let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
-        batchSize =
-            bytes > Self.maxBytes ? max(1, batchSize / 2) : min(maxBatchSize, batchSize * 2)
+        batchSize = bytes > Self.maxBytes ? max(1, batchSize / 2) : min(maxBatchSize, batchSize * 2)
         return batch.compactMap { key in
             // Internal records, such as those of open transactions, are not the user's data.
             if case .success(let entry)? = results[key], entry.contentType.isHidden { return nil }

@@ -203,9 +203,7 @@ struct GrepCommandOptions {
             style.format = .keys
             query.output = values[.filesWithoutMatch] ? .keysWithoutMatch : .keys
         }
-        if style.omitsHits, query.output != .keysWithoutMatch, !isListing,
-            query.fields.isEmpty
-        {
+        if style.omitsHits, query.output != .keysWithoutMatch, !isListing, query.fields.isEmpty {
             query.output = query.options.inverted ? .lineCounts : .matchCounts
         }
         if isQuiet, query.limit == nil { query.limit = 1 }

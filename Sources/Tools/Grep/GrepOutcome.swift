@@ -19,9 +19,7 @@ package struct GrepOutcome: Hashable {
     ///     warning.
     ///   - isTerminal: Whether to omit the pagination cursor from warnings, since an interactive
     ///     user would rather raise the limit than copy a cursor.
-    init(
-        _ summary: GrepSummary, hasMatches: Bool, query: GrepQuery?, isTerminal: Bool = false
-    ) {
+    init(_ summary: GrepSummary, hasMatches: Bool, query: GrepQuery?, isTerminal: Bool = false) {
         let cursor = isTerminal ? nil : summary.cursor
         let continuationHint = cursor.map { "; continue with --cursor \($0)" } ?? ""
         var messages: [String] = []

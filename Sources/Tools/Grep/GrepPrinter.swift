@@ -40,9 +40,7 @@ struct GrepPrinter {
 
     /// Appends the JSON summary or the `--stats` output. `elapsed` is the duration of the entire
     /// search.
-    mutating func finish(
-        _ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]
-    ) {
+    mutating func finish(_ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]) {
         if style.format == .json {
             json.append(summary, statistics, elapsed: elapsed, to: &bytes)
         } else if style.statistics {

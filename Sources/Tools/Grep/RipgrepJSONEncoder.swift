@@ -35,8 +35,7 @@ struct RipgrepJSONEncoder {
     }
 
     func append(
-        _ summary: GrepSummary, _ found: GrepStatistics, elapsed: Duration,
-        to bytes: inout [UInt8]
+        _ summary: GrepSummary, _ found: GrepStatistics, elapsed: Duration, to bytes: inout [UInt8]
     ) {
         JSONWriter.appendLine(to: &bytes) { json in
             json.object("data") { json in
@@ -62,9 +61,7 @@ struct RipgrepJSONEncoder {
         }
     }
 
-    func append(
-        _ line: GrepHit.Line, of key: GrepvineKey, to bytes: inout [UInt8]
-    ) {
+    func append(_ line: GrepHit.Line, of key: GrepvineKey, to bytes: inout [UInt8]) {
         appendRecord(line.isMatch ? "match" : "context", key, to: &bytes) { json in
             json.member("lines", data: Array(line.terminatedBytes))
             json.member("line_number", line.number)

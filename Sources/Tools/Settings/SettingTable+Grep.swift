@@ -26,8 +26,7 @@ extension Setting {
         "Search case-insensitively unless a pattern contains an uppercase letter.")
     static let lineRegexp = grepToggle(
         "line-regexp", short: "x", .matching, "Only show matches that span an entire line.")
-    static let crlf = grepToggle(
-        "crlf", .matching, "Treat CRLF as a line terminator.")
+    static let crlf = grepToggle("crlf", .matching, "Treat CRLF as a line terminator.")
     static let searchZip = grepToggle(
         "search-zip", short: "z", .matching, "Search inside compressed values; this is the default."
     )
@@ -62,8 +61,7 @@ extension Setting {
         "count-matches", .output, "Print only the number of individual matches in each document.")
     static let filesWithoutMatch = grepToggle(
         "files-without-match", .output, "Print only the keys of documents without a match.")
-    static let null = grepToggle(
-        "null", short: "0", .output, "Print a NUL byte after each key.")
+    static let null = grepToggle("null", short: "0", .output, "Print a NUL byte after each key.")
     static let onlyMatching = grepToggle(
         "only-matching", short: "o", .output,
         "Print only the matched parts of each line, one per output line.")

@@ -32,8 +32,7 @@ extension Command {
                 + " be refused fails with the same error."
         ]
     ) { invocation in
-        let change = try TopologyChange(
-            words: invocation.names, force: invocation.values[.force])
+        let change = try TopologyChange(words: invocation.names, force: invocation.values[.force])
         let report = try await invocation.cluster.use {
             try await $0.topologyReport(after: change)
         }

@@ -10,8 +10,7 @@ enum GossipKeyLoader {
     static func configured(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
         -> [GrepvineSecretKey]
     {
-        var keys =
-            values[.gossipKey].flatMap { GrepvineSecretKey(text: $0) }.map { [$0] } ?? []
+        var keys = values[.gossipKey].flatMap { GrepvineSecretKey(text: $0) }.map { [$0] } ?? []
         guard let path = values[.gossipKeyFile] else { return keys }
         let more = try readKeys(path, console)
         keys += more.filter { !keys.contains($0) }

@@ -171,8 +171,7 @@ extension Setting {
         "Name of this node in logs and command output; must be unique in the cluster. "
             + "Default: host name and port.")
     static let listen = Flag<String>(
-        key: "listen", .host, to: \.listenHost, .node,
-        "Address to listen on, for every port.")
+        key: "listen", .host, to: \.listenHost, .node, "Address to listen on, for every port.")
     static let port = Setting(
         key: "port", .port, to: \.port, .node,
         "Port for other nodes, the command line and Swift clients: RPC on TCP, gossip on UDP.")

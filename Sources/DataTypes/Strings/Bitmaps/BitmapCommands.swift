@@ -181,9 +181,7 @@ private struct BitFieldType {
 
     /// Adds two numbers, wrapping or saturating to this type's range, and reports whether the sum
     /// overflowed.
-    func add(
-        _ number: Int64, plus step: Int64, saturating: Bool
-    ) -> (Int64, didOverflow: Bool) {
+    func add(_ number: Int64, plus step: Int64, saturating: Bool) -> (Int64, didOverflow: Bool) {
         let highest = Int64(bitPattern: UInt64.max >> UInt64(64 - width + (isSigned ? 1 : 0)))
         let lowest = isSigned ? -highest - 1 : 0
         let (sum, overflow) = number.addingReportingOverflow(step)

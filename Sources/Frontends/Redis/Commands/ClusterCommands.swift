@@ -53,8 +53,7 @@ enum ClusterCommands {
     /// - Parameter isQueued: Whether the command is part of a MULTI block. It then gets no MOVED,
     ///   which would abort the block: not all clients can repeat one, and any node can run it.
     static func redirection(
-        _ spec: RESPCommandSpec, _ arguments: RESPArguments, isQueued: Bool = false,
-        _ node: Node
+        _ spec: RESPCommandSpec, _ arguments: RESPArguments, isQueued: Bool = false, _ node: Node
     ) -> String? {
         guard node.context.configuration.respMode == .cluster, node.context.topology != nil
         else { return nil }

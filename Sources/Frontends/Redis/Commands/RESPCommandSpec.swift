@@ -7,8 +7,7 @@ import GrepvineTransport
 /// use it.
 struct RESPCommandSpec: Sendable {
     /// Executes a command, given the client, the arguments, the node and the output buffer.
-    typealias Handler =
-        @Sendable (RedisConnection, RESPArguments, Node, inout IOBuffer) -> Void
+    typealias Handler = @Sendable (RedisConnection, RESPArguments, Node, inout IOBuffer) -> Void
 
     /// The special treatment that a queued command gets from EXEC.
     enum ExecRole {

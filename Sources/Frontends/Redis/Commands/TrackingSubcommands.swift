@@ -27,9 +27,7 @@ enum TrackingSubcommands {
         return .ok
     }
 
-    static func setCaching(
-        _ client: RedisConnection, _ arguments: RESPArguments
-    ) -> CommandReply {
+    static func setCaching(_ client: RedisConnection, _ arguments: RESPArguments) -> CommandReply {
         let error: String? =
             switch (
                 client.state.tracking?.selection, String(argument: arguments[2]).uppercasedKeyword

@@ -243,9 +243,7 @@ extension RESPCommandDecoder {
         return .needMore(total)
     }
 
-    private mutating func finish(
-        _ base: UnsafeMutablePointer<UInt8>, length: Int
-    ) -> RESPCommand {
+    private mutating func finish(_ base: UnsafeMutablePointer<UInt8>, length: Int) -> RESPCommand {
         let command = RESPCommand(base: base, first: first, count: used - first, length: length)
         first = used
         remainingArguments = -1

@@ -141,9 +141,7 @@ package final class ChangeStream {
         context.budget.countSharedPayloads()
     }
 
-    private func advance(
-        in topology: Topology, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private func advance(in topology: Topology, _ context: NodeContext, _ replica: LocalReplica) {
         reads.hasNewRequests = false
         adopt(topology)
         for index in sources.indices { sources[index].checkTimeout(context) }
@@ -648,8 +646,7 @@ extension ChangeStream {
 
     /// Whether a node that may be a current or former owner has been silent for only a short time.
     private func awaitsWitness(
-        of partition: Partition, _ hasMoved: Bool, in topology: Topology,
-        _ context: NodeContext
+        of partition: Partition, _ hasMoved: Bool, in topology: Topology, _ context: NodeContext
     ) -> Bool {
         sources.contains { source in
             source.availability(context) == .unavailable
@@ -740,8 +737,7 @@ extension ChangeStream {
 
     /// Returns the memory that the read of a candidate is expected to add.
     private func bytesToRead(
-        _ candidate: FeedCandidate, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ candidate: FeedCandidate, _ context: NodeContext, _ replica: LocalReplica
     ) -> Int {
         let (key, version) = (candidate.key, candidate.state.version)
         if let record = context.budget.shared.record(key, version, at: context.now.wall) {
@@ -780,9 +776,7 @@ extension ChangeStream {
         if !isStreamed || candidate.payload == nil { reads.setReservation(size, of: candidate) }
     }
 
-    func finishRead(
-        _ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext
-    ) {
+    func finishRead(_ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext) {
         guard let candidate = reads.pending.removeValue(forKey: id) else { return }
         let reserved = candidate.reservedBytes
         reads.setReservation(0, of: candidate)

@@ -43,9 +43,7 @@ package struct FeedCoordinator {
 
     package init() {}
 
-    package mutating func open(
-        _ query: ChangeQuery, _ request: RequestID, _ context: NodeContext
-    ) {
+    package mutating func open(_ query: ChangeQuery, _ request: RequestID, _ context: NodeContext) {
         do throws(GrepvineError) {
             let query = try query.validated(at: context.now.wall)
             let cursor = try cursor(of: query, context)
@@ -159,9 +157,7 @@ package struct FeedCoordinator {
     }
 
     /// Runs the scheduled streams, and returns their requests to other components.
-    package mutating func step(_ context: NodeContext, _ replica: LocalReplica)
-        -> [FeedAction]
-    {
+    package mutating func step(_ context: NodeContext, _ replica: LocalReplica) -> [FeedAction] {
         let streams = scheduled
         scheduled = []
         for stream in streams where self.stream(stream.id, of: stream.session) != nil {

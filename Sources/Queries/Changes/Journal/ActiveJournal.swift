@@ -62,9 +62,7 @@ package struct ActiveJournal {
         return recording.floor.map { ($0, recording.priorClock) }
     }
 
-    mutating func updateCoverage(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    mutating func updateCoverage(_ context: NodeContext, _ replica: LocalReplica) {
         let version = max(context.now.instant, coverage.version + .nanoseconds(1))
         for partition in Partition.all {
             let index = Int(partition.number)

@@ -129,8 +129,7 @@ struct ChangeRouter {
 
     /// Returns the entries of the reader's next batch, and advances it past them.
     private func read(
-        for reader: Reader, _ journal: ChangeJournal, _ budget: inout Int,
-        _ replica: LocalReplica
+        for reader: Reader, _ journal: ChangeJournal, _ budget: inout Int, _ replica: LocalReplica
     ) -> [JournalBatchMessage.Entry] {
         skipTrimmedEntries(of: reader, journal)
         let subscription = reader.subscription

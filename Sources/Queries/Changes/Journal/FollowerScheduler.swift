@@ -286,8 +286,7 @@ extension FollowerScheduler {
     /// Buffers a follower's hits and the notices that concern it, and advances it past them.
     @inline(__always)
     private mutating func finish(
-        _ task: PendingTask, of index: Int, found: [Entry] = [],
-        resumingAt resume: UInt64? = nil
+        _ task: PendingTask, of index: Int, found: [Entry] = [], resumingAt resume: UInt64? = nil
     ) {
         let end = resume ?? task.end
         if !found.isEmpty || !task.notices.isEmpty {

@@ -125,9 +125,7 @@ extension JournalService {
         startIfRequested(context, replica)
     }
 
-    private mutating func startIfRequested(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func startIfRequested(_ context: NodeContext, _ replica: LocalReplica) {
         // Until it knows the time, a restarted node covers no partition and could not be a witness.
         guard journal == nil, context.now.instant < activeUntil,
             context.time.isKnown || context.isSoleOwner
@@ -145,9 +143,7 @@ extension JournalService {
         _ = context.send(message, 0, to: peer)
     }
 
-    private mutating func renewActivation(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func renewActivation(_ context: NodeContext, _ replica: LocalReplica) {
         let retention = context.timeouts.journalRetention
         activate(for: retention, context, replica)
         guard context.now.instant >= nextAnnouncement else { return }
@@ -196,8 +192,7 @@ extension JournalService {
     }
 
     package mutating func record(
-        _ reports: [ChangeMatchReport], _ context: NodeContext,
-        _ replica: LocalReplica
+        _ reports: [ChangeMatchReport], _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let journal else { return }
         for report in reports {
@@ -224,9 +219,7 @@ extension JournalService {
         close(where: { $0.id.peer == peer }, context)
     }
 
-    mutating func close(
-        where isClosed: (JournalSubscription) -> Bool, _ context: NodeContext
-    ) {
+    mutating func close(where isClosed: (JournalSubscription) -> Bool, _ context: NodeContext) {
         let ids = subscriptions.values.filter(isClosed).map(\.id)
         for id in ids.sorted(by: { ($0.peer, $0.request) < ($1.peer, $1.request) }) {
             cancel(id, context)
@@ -234,8 +227,7 @@ extension JournalService {
     }
 
     private func reply(
-        _ status: JournalBatchMessage.Status, to id: JournalSubscription.ID,
-        _ context: NodeContext
+        _ status: JournalBatchMessage.Status, to id: JournalSubscription.ID, _ context: NodeContext
     ) {
         _ = context.send(JournalBatchMessage(status: status), id.request, to: id.peer)
     }
@@ -244,8 +236,7 @@ extension JournalService {
 // Inspection.
 extension JournalService {
     package func inspect(
-        _ message: JournalInspectMessage, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ message: JournalInspectMessage, _ context: NodeContext, _ replica: LocalReplica
     ) -> JournalInspectReply {
         let offset = message.position.flatMap { journal?.offset(of: $0) }
         let hashes = message.keys.map { replica.store.hash(of: $0) }

@@ -60,9 +60,7 @@ package final class JournalSubscription {
 
     /// Completes a batch with the state of the journal, and sends it. If it is lost, the
     /// subscription times out.
-    func send(
-        _ batch: JournalBatchMessage, from source: ActiveJournal, _ context: NodeContext
-    ) {
+    func send(_ batch: JournalBatchMessage, from source: ActiveJournal, _ context: NodeContext) {
         var batch = batch
         let now = context.now.instant
         (batch.number, batch.followsHole) = (nextBatch, followsHole)

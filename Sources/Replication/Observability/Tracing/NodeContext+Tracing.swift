@@ -59,9 +59,7 @@ extension NodeContext {
     }
 
     /// Starts a trace of background work with a peer. Returns nil if a limit has been reached.
-    func beginTrace(_ name: String, _ source: TraceSampler.Source, with peer: NodeID)
-        -> OpenSpan?
-    {
+    func beginTrace(_ name: String, _ source: TraceSampler.Source, with peer: NodeID) -> OpenSpan? {
         guard admit(source), let span = spans.begin(name, .internal, remote: nil) else {
             return nil
         }

@@ -73,9 +73,7 @@ package struct AntiEntropy {
 
     /// Verifies every record of a partition. Any corruption or digest mismatch is corrected,
     /// counted and logged, and the partition is then compared with the other owners.
-    mutating func scrub(
-        _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    mutating func scrub(_ partition: Partition, _ context: NodeContext, _ replica: LocalReplica) {
         let outcome = replica.scrub(partition)
         context.metrics.antiEntropy.corruptRecords += UInt64(outcome.corrupt)
         guard outcome.isMiscounted || outcome.corrupt > 0 else { return }
@@ -312,8 +310,7 @@ extension AntiEntropy {
     }
 
     private mutating func recheck(
-        _ partitions: [Partition], _ peer: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ partitions: [Partition], _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let salt = random.next()
         let tree = merkleTree(with: peer, salt: salt, context, replica)
@@ -334,8 +331,7 @@ extension AntiEntropy {
     }
 
     private func merkleTree(
-        with peer: NodeID, salt: UInt64, _ context: NodeContext,
-        _ replica: LocalReplica
+        with peer: NodeID, salt: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) -> MerkleTree {
         MerkleTree(
             salt: salt, of: context.topology?.partitions(sharedBy: context.id, and: peer) ?? []
@@ -473,8 +469,7 @@ extension AntiEntropy {
     /// Records that the peer's copies of these partitions matched this node's at the time when this
     /// node sent its comparison request.
     private mutating func recordVerified(
-        _ partitions: [Partition], _ peer: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ partitions: [Partition], _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         update(peer) { state in
             for partition in partitions {
@@ -486,8 +481,7 @@ extension AntiEntropy {
     }
 
     private mutating func recordEqualRoots(
-        _ peer: NodeID, _ tree: MerkleTree, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ peer: NodeID, _ tree: MerkleTree, _ context: NodeContext, _ replica: LocalReplica
     ) {
         // Backdate the match, because the peer's comparison request may have been in transit for
         // some time.
@@ -528,9 +522,7 @@ extension AntiEntropy {
 extension AntiEntropy {
     /// Starts as many exchanges (sessions that find and transfer differing records) as the
     /// concurrency and pacing limits allow, serving peers round-robin.
-    private mutating func startExchanges(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func startExchanges(_ context: NodeContext, _ replica: LocalReplica) {
         let now = context.now.instant
         let isServing = lastServed.map { now - $0 < .milliseconds(100) } ?? false
         let maxEntries = isServing ? Self.limitsUnderLoad.entries : Self.maxEntries
@@ -678,9 +670,7 @@ extension AntiEntropy {
 
     /// Returns a time before which all writes have timestamps up to `limit`, even those from a node
     /// with a fast clock; nil if the cluster time is unknown.
-    private func time(coveredBy limit: HybridTimestamp, _ context: NodeContext)
-        -> Instant?
-    {
+    private func time(coveredBy limit: HybridTimestamp, _ context: NodeContext) -> Instant? {
         guard context.time.isKnown else { return nil }
         return context.now.instant - (context.now.wall - limit.wall + VersionClock.tolerance)
     }
@@ -872,9 +862,7 @@ extension AntiEntropy {
     }
 
     /// Removes the snapshots, fetches and exchanges that have timed out.
-    private mutating func expireExchanges(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func expireExchanges(_ context: NodeContext, _ replica: LocalReplica) {
         snapshots = snapshots.filter { $1.deadline > context.linkTime(of: $0.peer) }
         // A fetch that is rate-limited waits for no reply.
         fetches = fetches.filter { $1.isRateLimited || $1.deadline > context.linkTime(of: $0.peer) }
@@ -900,8 +888,7 @@ extension AntiEntropy {
 
     /// Requests the next page as soon as the bandwidth limit allows.
     private mutating func fetchMore(
-        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: NodeContext,
-        _ replica: LocalReplica
+        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         fetches[id]?.startsNewBatch = isFirst
         guard rateLimiter.readyAt <= context.now.instant else {
@@ -1181,8 +1168,7 @@ extension AntiEntropy {
     }
 
     package func report(
-        of partition: Partition?, _ context: NodeContext,
-        _ replica: LocalReplica
+        of partition: Partition?, _ context: NodeContext, _ replica: LocalReplica
     ) -> RepairReport {
         var report = RepairReport()
         var ages: [Duration?] = []

@@ -24,9 +24,7 @@ package struct HintedHandoff {
     package var owners: [NodeID] { targets.keys.sorted() }
 
     /// Mutates the hints of one owner, creating the entry if needed.
-    mutating func update<Result>(
-        _ owner: NodeID, _ change: (inout PeerHints) -> Result
-    ) -> Result {
+    mutating func update<Result>(_ owner: NodeID, _ change: (inout PeerHints) -> Result) -> Result {
         change(&targets[owner, default: PeerHints(seed: seed)])
     }
 
@@ -95,8 +93,7 @@ extension HintedHandoff {
     /// local copy of the record. If that copy is newer, its own coordinator is responsible and no
     /// hint is stored. Returns false if the message is malformed.
     package mutating func storeHint(
-        fromClient body: UnsafeRawBufferPointer, _ context: NodeContext,
-        _ replica: LocalReplica
+        fromClient body: UnsafeRawBufferPointer, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let missed = MissedWriteMessage(wireBytes: body.bytes) else { return false }
         let partition = Partition(of: missed.key)

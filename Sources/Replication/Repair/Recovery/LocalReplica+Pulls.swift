@@ -56,9 +56,7 @@ extension LocalReplica {
     }
 
     /// Whether a proposer that prepared before the joint phase may still write (rule M3).
-    private func isDraining(for request: RecoveryPullMessage, _ context: NodeContext)
-        -> Bool
-    {
+    private func isDraining(for request: RecoveryPullMessage, _ context: NodeContext) -> Bool {
         guard request.purpose == .catchUp,
             !context.configuration.plantedBugs.contains(.undrainedPromises),
             let limit = moves.drainLimit(of: request.partition)
@@ -67,8 +65,7 @@ extension LocalReplica {
     }
 
     private func page(
-        for request: RecoveryPullMessage, _ reply: RecoveryPullReplyMessage,
-        _ context: NodeContext
+        for request: RecoveryPullMessage, _ reply: RecoveryPullReplyMessage, _ context: NodeContext
     ) -> [UInt8] {
         let (partition, limit) = (request.partition, pageBytes(for: request, context))
         let known = Set(request.fingerprints ?? [])
@@ -118,9 +115,7 @@ extension LocalReplica {
         return reply.encoded(with: records)
     }
 
-    private func pageBytes(for request: RecoveryPullMessage, _ context: NodeContext)
-        -> Int
-    {
+    private func pageBytes(for request: RecoveryPullMessage, _ context: NodeContext) -> Int {
         let usual =
             request.purpose == .recovery
             ? Self.recoveryPageBytes

@@ -65,9 +65,7 @@ extension RebalanceReport {
     package init() { self.init(flags: []) }
 
     /// Describes this node. `known` has the flags that neither the context nor the replica shows.
-    package init(
-        _ known: Flags, _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package init(_ known: Flags, _ context: NodeContext, _ replica: LocalReplica) {
         self.init(flags: known)
         if replica.moves.awaitsCheckpoint { flags.insert(.isReceiving) }
         if context.votes != nil { flags.insert(.isVoter) }

@@ -257,9 +257,7 @@ extension ReplicaRecovery {
         startPulls(context, replica)
     }
 
-    private mutating func startPulls(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func startPulls(_ context: NodeContext, _ replica: LocalReplica) {
         while let task = dequeue() {
             let pull = PartitionPull(task.partition, from: task.peer, for: .recovery, context)
             requestPage(of: pull, context, replica)
@@ -434,8 +432,7 @@ extension ReplicaRecovery {
     }
 
     private mutating func endPull(
-        _ pull: PartitionPull, isComplete: Bool, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ pull: PartitionPull, isComplete: Bool, _ context: NodeContext, _ replica: LocalReplica
     ) {
         pull.span?.end(isComplete ? nil : .unavailable)
         startPulls(context, replica)
@@ -529,9 +526,7 @@ extension ReplicaRecovery {
 
     /// Logs the end of recovery, as a warning if the data was lost because all owners of an
     /// in-memory cluster restarted together.
-    private mutating func logRecoveryFinished(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func logRecoveryFinished(_ context: NodeContext, _ replica: LocalReplica) {
         restartedAt = nil
         let documents = LogValue.count(replica.store.statistics.liveKeys)
         guard !replica.isPersistent, !peerWasInSync.values.contains(true) else {
@@ -667,9 +662,7 @@ extension ReplicaRecovery {
         replica.moves.beginSync(sequence: sequence)
     }
 
-    private mutating func dropObsoletePartitions(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func dropObsoletePartitions(_ context: NodeContext, _ replica: LocalReplica) {
         guard replica.moves.dropCount > 0 else { return }
         var dropped = 0
         while nextDropAt <= context.now.instant, dropped < MovePulls.dropSliceRecords,
@@ -789,9 +782,7 @@ extension ReplicaRecovery {
         }
     }
 
-    private mutating func sendThrottledPulls(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func sendThrottledPulls(_ context: NodeContext, _ replica: LocalReplica) {
         while case let busy = busySources,
             let index = moves.throttled.firstIndex(where: { $0.isUrgent || !busy.contains($0.peer) }
             )
@@ -810,8 +801,7 @@ extension ReplicaRecovery {
 
     /// Records the end of a pull for a move.
     private mutating func finishMovePull(
-        _ pull: PartitionPull, isComplete: Bool, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ pull: PartitionPull, isComplete: Bool, _ context: NodeContext, _ replica: LocalReplica
     ) {
         if !isComplete {
             moves.postponed.insert(pull.partition)

@@ -87,9 +87,7 @@ extension TombstoneGC {
     /// Returns true if it is time to call `startPoll`: once per purge interval, and more often
     /// under memory pressure. Also updates the pressure and the excluded members, and expires an
     /// unanswered poll.
-    package mutating func isPollDue(_ context: NodeContext, _ replica: LocalReplica)
-        -> Bool
-    {
+    package mutating func isPollDue(_ context: NodeContext, _ replica: LocalReplica) -> Bool {
         pressure = measurePressure(context, replica)
         updateExcludedMembers(context)
         if let deadline = poll?.deadline {
@@ -130,8 +128,7 @@ extension TombstoneGC {
     /// Returns the partitions whose rounds this node coordinates and that have a tombstone to purge
     /// at or below `limit`.
     private func purgeablePartitions(
-        below limit: HybridTimestamp, _ context: NodeContext,
-        _ replica: LocalReplica
+        below limit: HybridTimestamp, _ context: NodeContext, _ replica: LocalReplica
     ) -> [Partition] {
         Partition.all.filter { partition in
             guard let earliest = replica.store.earliestPurge(in: partition), earliest <= limit
@@ -173,17 +170,13 @@ extension TombstoneGC {
         _ message: WatermarkReplyMessage, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard var poll, poll.request == request,
-            poll.waiting.remove(peer) != nil
-        else { return }
+        guard var poll, poll.request == request, poll.waiting.remove(peer) != nil else { return }
         poll.lowest = min(poll.lowest, message.watermark)
         self.poll = poll
         advancePoll(context, replica)
     }
 
-    private mutating func advancePoll(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func advancePoll(_ context: NodeContext, _ replica: LocalReplica) {
         guard let poll, poll.waiting.isEmpty else { return }
         self.poll = nil
         limit = roundLimit(poll.lowest, context)
@@ -345,8 +338,7 @@ extension TombstoneGC {
     }
 
     func complete(
-        _ round: Round, _ partition: Partition, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ round: Round, _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
         invariant(
             round.waiting.isEmpty && !round.differs, rule: "T3",
@@ -370,9 +362,7 @@ extension TombstoneGC {
 
     /// Abandons rounds whose replies are overdue, and retries rounds whose wait for anti-entropy
     /// has ended.
-    package mutating func tick(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         requestOverdueResults(context, replica)
         guard inProgressCount > 0 else { return }
         completeSyncedRounds(context, replica)
@@ -392,9 +382,7 @@ extension TombstoneGC {
 
     /// Compares a partition with its other owners if the result of a round is overdue. They may
     /// have purged, and would then start no further round. Anti-entropy brings their stable point.
-    private mutating func requestOverdueResults(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func requestOverdueResults(_ context: NodeContext, _ replica: LocalReplica) {
         let overdue = joinedRounds.filter { $0.value.deadline <= context.now.instant }
         for (partition, round) in overdue.sorted(by: { $0.key.number < $1.key.number }) {
             joinedRounds[partition] = nil
@@ -446,9 +434,7 @@ extension TombstoneGC {
 extension TombstoneGC {
     /// Returns the owners that must agree in a round. Returns nil if this node is not the first
     /// reachable owner, or if an owner is unreachable and cannot be excluded.
-    private func participants(of partition: Partition, _ context: NodeContext)
-        -> [NodeID]?
-    {
+    private func participants(of partition: Partition, _ context: NodeContext) -> [NodeID]? {
         guard let topology = context.topology, !topology.isJoint(partition) else { return nil }
         let owners = Array(topology.owners(of: partition))
         let reachable = owners.filter { context.isReachable($0) }
@@ -464,9 +450,7 @@ extension TombstoneGC {
     /// Whether a round may run with only `count` owners. This requires memory pressure and RF − W +
     /// 1 in-sync owners, which together hold every write acknowledged at QUORUM. Recovery uses the
     /// same number (rule R5).
-    private func allowsPartialRound(
-        _ count: Int, of partition: Partition, _ context: NodeContext
-    )
+    private func allowsPartialRound(_ count: Int, of partition: Partition, _ context: NodeContext)
         -> Bool
     {
         pressure == .critical && count > context.topology?.maxStaleOwners(of: partition) ?? count
@@ -499,9 +483,7 @@ extension TombstoneGC {
     }
 
     /// Rates the memory pressure that tombstones cause on this node.
-    private func measurePressure(
-        _ context: NodeContext, _ replica: LocalReplica
-    )
+    private func measurePressure(_ context: NodeContext, _ replica: LocalReplica)
         -> TombstonePressure
     {
         guard let maxBytes = context.configuration.repair.maxTombstoneBytes else {
@@ -561,9 +543,7 @@ extension TombstoneGC {
 
     /// Completes the rounds that are on all disks, within the limit on scanned keys, and abandons
     /// those whose checkpoints are overdue.
-    private mutating func completeSyncedRounds(
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
+    private mutating func completeSyncedRounds(_ context: NodeContext, _ replica: LocalReplica) {
         var scannedKeys = 0
         for (partition, round) in agreedRounds.sorted(by: { $0.key.number < $1.key.number }) {
             if round.unsynced.isEmpty {

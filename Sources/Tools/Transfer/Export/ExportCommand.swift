@@ -82,9 +82,7 @@ private struct ExportRun {
         return outcome.code == .success && omitted == 0
     }
 
-    private mutating func write(
-        _ key: GrepvineKey, _ result: Result<StoredEntry, GrepvineError>
-    ) {
+    private mutating func write(_ key: GrepvineKey, _ result: Result<StoredEntry, GrepvineError>) {
         var line: [UInt8] = []
         switch result {
         case .failure(let failure): return omit(key, failure.cause)

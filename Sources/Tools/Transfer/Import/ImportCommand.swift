@@ -76,8 +76,7 @@ private struct Importer {
         let size = input.regularFileSize ?? 0
         let file = size > 0 ? try hash(size: size) : nil
         interruption.install(on: invocation.console)
-        let retries = RetryPolicy(
-            limit: invocation.values[.retryFor], isStopped: interruption.test)
+        let retries = RetryPolicy(limit: invocation.values[.retryFor], isStopped: interruption.test)
         let identity = makeIdentity(of: file)
         let stem = Array(identity.prefix(Self.stemLength))
         let sender = BatchSender(

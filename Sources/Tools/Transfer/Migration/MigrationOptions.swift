@@ -100,8 +100,7 @@ struct MigrationOptions: Sendable {
             throw CommandError("a rediss:// URL needs --from-ca")
         }
         let files = GrepvineTLSConfiguration(
-            caFile: ca, certificateFile: values[.fromCert],
-            keyFile: values[.fromKey])
+            caFile: ca, certificateFile: values[.fromCert], keyFile: values[.fromKey])
         do { return try TLSContext(files) } catch { throw CommandError("\(error)") }
     }
 }

@@ -201,8 +201,7 @@ extension MsgpackReader {
         let isDefinite = try readBool()
         let version = try readOptionalVersion()
         let epoch = try readNilIfPresent() ? nil : try readUInt()
-        return GrepvineError(
-            code, message, isDefinite: isDefinite, version: version, epoch: epoch)
+        return GrepvineError(code, message, isDefinite: isDefinite, version: version, epoch: epoch)
     }
 
     /// Reads an array, decoding each element with `read`. The declared count is safe to trust,
