@@ -106,7 +106,7 @@ enum JSONTree {
         case .or(let left, let right): satisfies(left) || satisfies(right)
         case .exists(let query): satisfies(path: query.onePassPath())
         case .comparison(.query(let query), let comparison, .literal(let value)):
-            satisfies(path: query.onePassPath(.init(comparison: comparison, value: value)))
+            satisfies(path: query.onePassPath((comparison, value)))
         default: satisfies(path: nil)
         }
     }
