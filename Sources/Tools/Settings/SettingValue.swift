@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineReports
 
 /// The arguments of one setting, which its kind has accepted.
 package struct SettingInput {
