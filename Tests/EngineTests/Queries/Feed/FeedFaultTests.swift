@@ -201,19 +201,26 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set first=v", "set b=v", "set a=v"])
     }
 
-    @Test("a change waits for its value while no owner of the stream's epoch has stored it")
-    func valueInFlight() throws {
-        let feed = FeedCluster(owners: [0, 1])
-        let reader = feed.open { $0.includesValues = true }
-        let version = feed.nextVersion
-        // The third node has the write first, as it can while it joins.
+    @Test("a change is not delivered without its value while no owner has stored or removed it")
+    func valueInFlight() {
+        let feed = FeedCluster()
+        let reader = feed.open(isPolling: false) {
+            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+        }
+        feed.set("first", "v")
+        feed.run()
+        // The stream gets the entry, but its read finds no record, as when a joining owner is the
+        // first to store a write.
+        let (partition, version) = (Partition(of: GrepvineKey("a")), feed.nextVersion)
         feed.store("a", "v", version, on: [2])
         feed.run()
-        #expect(try #require(feed.stream(of: reader)).window.first?.failedReads == 1)
-        #expect(reader.lines.isEmpty)
+        feed.nodes[2].node.withReplica { replica, _ in _ = replica.drop(partition) }
+        reader.isPolling = true
+        feed.poll(reader)
+        #expect(reader.lines == ["set first=v"])
         feed.store("a", "v", version, on: [0, 1])
         feed.run(for: .milliseconds(300))
-        #expect(reader.lines == ["set a=v"])
+        #expect(reader.lines == ["set first=v", "set a=v"])
     }
 
     @Test(
