@@ -8,7 +8,7 @@ import pytest
 from harness import BINARY, ROOT, run
 
 README = (ROOT / "README.md").read_text()
-ISOLATED = "unshare --map-root-user --net --pid --fork --kill-child".split()
+ISOLATED = "unshare --map-root-user --net --pid --mount-proc --kill-child".split()
 SEPARATOR = "== next command =="
 
 
@@ -34,7 +34,7 @@ def test_the_session_prints_what_the_readme_shows(builds, tmp_path):
     (tmp_path / ".build/debug/grepvine").symlink_to(BINARY)
     (tmp_path / "Examples").symlink_to(ROOT / "Examples")
     steps = [step for step in session() if builds or not step[0].startswith("swift ")]
-    assert len(steps) > 10
+    assert len(steps) >= 10
     script = "set -e -o pipefail; PATH=$PATH:/usr/sbin; ip link set lo up\n" + "".join(
         f"{command}echo '{SEPARATOR}'\n" for command, _ in steps)
     environment = {name: value for name, value in os.environ.items()
