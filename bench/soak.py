@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Runs a cluster in three zones, 2 ms apart, with TLS and tokens, under real clients and faults.
 
-cache   For an hour, six nodes are always full and compress. Django's cache and the Swift client
-        each replay a real access trace, and check each value. Greps by field and erasures run
-        throughout. Every three minutes, the cluster is redeployed with new names and addresses,
-        grows, shrinks or loses a machine, without an administrative command.
+cache   For an hour, six nodes are always full, compress, and keep one copy of most values. Django's
+        cache and the Swift client each replay a real access trace, and check each value. Greps by
+        field and erasures run throughout. Every three minutes, the cluster is redeployed with new
+        names and addresses, and twice with another memory limit, or it grows, shrinks or loses a
+        machine, without an administrative command.
 store   For 16 minutes, BullMQ runs on three or four nodes with data directories. They are killed,
         alone and together, restarted, wiped, added and removed. Other clients stall, and the
         collector of traces is sometimes down.
@@ -36,7 +37,7 @@ def start_cluster(stack, zones, size, *flags, **options):
 
 def measure(options, stack, goals):
     part, zones = PARTS[options.part][0], stack.enter_context(Zones(ROUND_TRIP))
-    flags = [*part.FLAGS, *shlex.split(options.node_flags)]
+    flags = [*part.FLAGS, "--check-invariants", *shlex.split(options.node_flags)]
     print(f"{options.part}: {' '.join(flags)}; rounds of {options.round_time} s")
     if part is soak_cache:
         cluster = start_cluster(stack, zones, soak_cache.SIZE, *flags)

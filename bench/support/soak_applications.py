@@ -24,7 +24,7 @@ from .soak_cluster import SERVICE_NAME
 CUSTOMERS, ROWS, UPDATED_SHARE, BUCKET_TIME = 1000, 32, 0.02, 10
 # The size of an LRU cache in this process, whose hits show how the trace itself varies. It is about
 # the number of keys that the cluster holds for one application.
-REFERENCE_KEYS = 5000
+REFERENCE_KEYS = 40_000
 
 # A read has the oldest revision that it may return, and a write its own revision and address.
 Request = collections.namedtuple("Request", "key bucket started revision email", defaults=[None])

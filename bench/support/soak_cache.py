@@ -14,19 +14,26 @@ from harness import BINARY
 
 from .comparison import print_table
 from .soak_applications import BUCKET_TIME, Application, Customers, Erasure, FieldSearch
+from .soak_attachments import Attachments
 from .soak_run import Run, expect_level
 
 # A journal of the default size would still be growing at the end of the hour.
-FLAGS = "--max-memory", "16m", "--eviction", "s3fifo", "--journal-memory", "1m"
+FLAGS = "--max-memory", "256m", "--eviction", "s3fifo", "--journal-memory", "1m"
 SIZE, TRACE_RATE, EVENT_DELAY = 6, 200, 20
 # Three nodes run for the last 27 minutes, longer than any other, so that a leak shows.
-EVENTS = """fill rest redeploy grow shrink loss redeploy_by_three loss grow shrink redeploy
+EVENTS = """fill rest redeploy grow shrink loss enlarge loss grow shrink reduce
     redeploy_by_three loss grow shrink loss grow shrink loss rest""".split()
 REQUIRED = (
     "read evicted", "django read correct", "swift read correct", "django grep correct",
-    "swift grep correct", "complete field greps", "erased documents")
-MEMORY = "node MB", "swift MB"
-Sample = collections.namedtuple("Sample", "time members node swift fill compressed")
+    "swift grep correct", "complete field greps", "erased documents", "attachment correct",
+    "attachment evicted")
+MEMORY = "node %", "swift MB"
+Sample = collections.namedtuple("Sample", "time members node swift fill compressed witnessed")
+
+
+def memory_limit(node):
+    """Returns a node's `--max-memory` in bytes."""
+    return int(node.command[node.command.index("--max-memory") + 1].removesuffix("m")) << 20
 
 
 class CacheRun(Run):
@@ -43,15 +50,20 @@ class CacheRun(Run):
         self.swift = self.applications[-1]
         self.clients += self.applications + [
             kind(cluster, customers, self.applications) for kind in (FieldSearch, Erasure)]
+        self.clients.append(Attachments(cluster, self.has_room))
+
+    def has_room(self):
+        """Returns whether the last sample shows a node that can take more data."""
+        return not self.monitor.samples or self.monitor.samples[-1].fill < 0.9
 
     def sample(self):
         metrics = self.cluster.serving[0].metrics()
         return Sample(
             time.time(), metrics["topology_members"],
-            max(node.resident_bytes() for node in self.cluster.serving) / 1e6,
+            max(100 * node.resident_bytes() / memory_limit(node) for node in self.cluster.serving),
             self.swift.child.resident_bytes() / 1e6,
             metrics["memory_used_bytes"] / metrics["memory_capacity_bytes"],
-            metrics["compressed_values"])
+            metrics["compressed_values"], metrics["witnessed_bytes"] / 1e6)
 
     def fill(self):
         pass
@@ -88,6 +100,17 @@ class CacheRun(Run):
         for _ in range(SIZE // 3):
             self.change(3, self.one_of_each_zone(self.cluster.members[::-1]))
         self.settle()
+
+    def enlarge(self):
+        self.redeploy_with("384m")
+
+    def reduce(self):
+        self.redeploy_with("256m")
+
+    def redeploy_with(self, limit):
+        flags = self.cluster.flags = list(self.cluster.flags)
+        flags[flags.index("--max-memory") + 1] = limit
+        self.redeploy()
 
     def grow(self):
         self.change(3)
@@ -146,7 +169,8 @@ class CacheRun(Run):
             rows.append(row | {
                 "full %": round(100 * statistics.median(each.fill for each in samples)),
                 "compressed": int(statistics.median(each.compressed for each in samples)),
-                "node MB": round(max(each.node for each in samples), 1),
+                "witnessed MB": round(statistics.median(each.witnessed for each in samples)),
+                "node %": round(max(each.node for each in samples), 1),
                 "swift MB": round(max(each.swift for each in samples), 1)})
         print_table(
             f"Rounds; a cost is the points of hit ratio lost in the worst {BUCKET_TIME} s",
@@ -162,6 +186,7 @@ class CacheRun(Run):
             self.cost(each, number) for each in self.applications for number in planned), 5)
         goals.at_least("least full round, %", min(row["full %"] for row in rows[1:]), 85)
         goals.at_least("fewest compressed values", min(row["compressed"] for row in rows[1:]), 1)
+        goals.at_least("fewest witnessed MB", min(row["witnessed MB"] for row in rows[1:]), 1)
         for name in MEMORY:
             expect_level(goals, name, [row[name] for row in rows])
         self.plot(self.options.plot)
@@ -188,7 +213,7 @@ class CacheRun(Run):
                              color="#f4c7c3" if event == "loss" else "#e4e4e4")
             hits.annotate(event.split("_")[0], (start, 1.01), xycoords=("data", "axes fraction"),
                           fontsize=8, horizontalalignment="center")
-        hits.set(ylabel="hit ratio, %", ylim=(40, 90))
+        hits.set(ylabel="hit ratio, %", ylim=(40, 100))
         hits.legend(loc="lower right", ncols=2)
         latency.set(ylabel="p99, ms", yscale="log")
         latency.yaxis.set_major_formatter("{x:g}")
