@@ -315,9 +315,12 @@ extension FollowerWorkload {
             switch gap.reason {
             case .trimmed: simulator.plan.journalMemory != nil
             case .lost: lacking.count + lostByMoves >= fewestOwners
+            // The stream itself searches existing keys, and documents that have moved or that their
+            // source has demoted. That search is partial while a holder is unreachable (G6).
             case .unsearched:
                 connection.isExposedToFaults
-                    && (connection.isListing || simulator.plan.topologyScript != nil)
+                    && (connection.isListing || simulator.plan.topologyScript != nil
+                        || simulator.plan.isDisposable)
             }
         guard !isPossible else { return }
         reportViolation(
