@@ -5,7 +5,7 @@ extension GrepRestriction {
     ///
     /// - Parameters:
     ///   - kind: The name of those queries in the error.
-    ///   - running: The restriction of each of them, whoever its user is.
+    ///   - running: The restrictions of the running queries of that kind, for all users.
     func checkConcurrency(
         of kind: String, among running: @autoclosure () -> [GrepRestriction?], note: String = ""
     ) throws(GrepvineError) {
