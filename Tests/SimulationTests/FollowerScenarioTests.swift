@@ -78,17 +78,11 @@ struct FollowerScenarioTests {
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
     ) {
-        var options = SimulationOptions()
-        options.plantedBug = bug
-        let seeds = (1...500 as ClosedRange<UInt64>).filter {
-            SimulationPlan(seed: $0).hasFollowers
-        }
-        let found = ([known] + seeds).first { seed in
-            Simulation.run(seed: seed, options: options).violations.contains {
+        let seeds = SeedSearch.first(100, where: \.hasFollowers)
+        #expect(
+            SeedSearch.detects(bug, lastFoundAt: known, among: seeds) {
                 $0.hasPrefix("follower") && $0.contains(message)
-            }
-        }
-        #expect(found != nil)
+            })
     }
 
     @Test(

@@ -8,12 +8,7 @@ struct FrontendSeedTests {
     /// Returns the first seeds whose plans have the given property and a fixed topology.
     private static func seeds(_ count: Int, where isSuitable: (SimulationPlan) -> Bool) -> [UInt64]
     {
-        var seeds: [UInt64] = []
-        for seed in 1...10_000 as ClosedRange<UInt64> where seeds.count < count {
-            let plan = SimulationPlan(seed: seed)
-            if plan.topologyScript == nil, isSuitable(plan) { seeds.append(seed) }
-        }
-        return seeds
+        SeedSearch.first(count) { $0.topologyScript == nil && isSuitable($0) }
     }
 
     /// Runs the first seed whose plan has the given property, and expects no violation.
@@ -26,13 +21,11 @@ struct FrontendSeedTests {
 
     /// Whether a planted bug causes a violation that contains `text`, in one of 100 suitable runs.
     private static func finds(
-        _ bug: NodeConfiguration.PlantedBug, _ text: String,
+        _ bug: NodeConfiguration.PlantedBug, _ text: String, lastFoundAt known: UInt64,
         where isSuitable: (SimulationPlan) -> Bool
     ) -> Bool {
-        var options = SimulationOptions()
-        options.plantedBug = bug
-        return seeds(100, where: isSuitable).contains { seed in
-            Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
+        SeedSearch.detects(bug, lastFoundAt: known, among: seeds(100, where: isSuitable)) {
+            $0.contains(text)
         }
     }
 
@@ -90,13 +83,15 @@ struct FrontendSeedTests {
     @Test("the simulator detects a full node that writes a transaction key by key")
     func findsUnbatchedTransactions() {
         #expect(
-            Self.finds(.unbatchedTransactions, "redis:") { $0.fullMemory != nil && $0.nodes == 1 })
+            Self.finds(.unbatchedTransactions, "redis:", lastFoundAt: 1) {
+                $0.fullMemory != nil && $0.nodes == 1
+            })
     }
 
     @Test("the simulator detects an MSET that writes its keys separately")
     func findsSeparateWrites() {
         #expect(
-            Self.finds(.separateWrites, "written together") {
+            Self.finds(.separateWrites, "written together", lastFoundAt: 1) {
                 $0.hasRedisClients && $0.nodes >= 3 && $0.evictingMemory == nil
             })
     }
@@ -104,7 +99,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects a FLUSHDB that lists the keys on one owner (C8)")
     func findsSingleOwnerListings() {
         #expect(
-            Self.finds(.singleOwnerListings, "survived FLUSHDB") {
+            Self.finds(.singleOwnerListings, "survived FLUSHDB", lastFoundAt: 1) {
                 $0.flushesDatabases && $0.nodes >= 3
             })
     }
@@ -112,7 +107,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects a checkpoint that is written after a failed sync (D1)")
     func findsCheckpointAfterFailedSync() {
         #expect(
-            Self.finds(.checkpointAfterFailedSync, "lost write") {
+            Self.finds(.checkpointAfterFailedSync, "lost write", lastFoundAt: 1) {
                 $0.hasFailedSyncs && $0.nodes == 1
             })
     }
@@ -120,6 +115,8 @@ struct FrontendSeedTests {
     @Test("the simulator detects chunks that outlive their collection")
     func findsLeakedChunks() {
         #expect(
-            Self.finds(.leakedChunks, "unreferenced chunk") { $0.hasRedisClients && $0.nodes == 1 })
+            Self.finds(.leakedChunks, "unreferenced chunk", lastFoundAt: 1) {
+                $0.hasRedisClients && $0.nodes == 1
+            })
     }
 }

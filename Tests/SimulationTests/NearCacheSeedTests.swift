@@ -35,13 +35,7 @@ struct NearCacheSeedTests {
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
     ) {
-        var options = SimulationOptions()
-        options.plantedBug = bug
-        let found = ([known] + Self.seeds).first { seed in
-            Simulation.run(seed: seed, options: options).violations.contains {
-                $0.contains(message)
-            }
-        }
-        #expect(found != nil)
+        #expect(
+            SeedSearch.detects(bug, lastFoundAt: known, among: Self.seeds) { $0.contains(message) })
     }
 }

@@ -23,12 +23,8 @@ struct QuorumGrepSeedTests {
         arguments: [(.unconfirmedHits, 50), (.singleReplicaGreps, 19)]
             as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
-        var options = SimulationOptions()
-        options.plantedBug = bug
-        let found = ([known] + Self.seeds).first { seed in
-            Simulation.run(seed: seed, options: options).violations.contains { $0.contains("(G5)") }
-        }
-        #expect(found != nil)
+        #expect(
+            SeedSearch.detects(bug, lastFoundAt: known, among: Self.seeds) { $0.contains("(G5)") })
     }
 
     @Test("greps find the text of encoded values, and count each unreadable value once")

@@ -40,36 +40,21 @@ struct SeedTests {
     @Test(
         "the simulator detects each planted bug", .long,
         arguments: [
-            .countSupersededAsAck, .equalVersionDifferentBytes, .absenceDeletes, .ageBasedPurge,
-            .replayAfterPurge,
-        ] as [NodeConfiguration.PlantedBug])
-    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug) {
-        var options = SimulationOptions()
-        options.plantedBug = bug
-        let found = (1...500 as ClosedRange<UInt64>).first { seed in
-            !Simulation.run(seed: seed, options: options).violations.isEmpty
-        }
-        #expect(found != nil)
+            (.countSupersededAsAck, 1), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 1),
+            (.ageBasedPurge, 1), (.replayAfterPurge, 1),
+        ] as [(NodeConfiguration.PlantedBug, UInt64)])
+    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
+        #expect(SeedSearch.detects(bug, lastFoundAt: known, among: 1...500))
     }
 
     @Test("the simulator detects an owner that forgets a Paxos promise (C2)", .long)
     func findsForgottenPromises() {
-        var options = SimulationOptions()
-        options.plantedBug = .forgottenPromises
-        let found = (1...100 as ClosedRange<UInt64>).first { seed in
-            !Simulation.run(seed: seed, options: options).violations.isEmpty
-        }
-        #expect(found != nil)
+        #expect(SeedSearch.detects(.forgottenPromises, lastFoundAt: 1, among: 1...100))
     }
 
     @Test("the simulator detects a command applied twice after its proposer fails (C6)", .long)
     func findsRepeatedCommands() {
-        var options = SimulationOptions()
-        options.plantedBug = .repeatedCommands
-        let found = (1...200 as ClosedRange<UInt64>).first { seed in
-            !Simulation.run(seed: seed, options: options).violations.isEmpty
-        }
-        #expect(found != nil)
+        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 1, among: 1...200))
     }
 
     @Test("multi-key transactions stay atomic when nodes crash (C13)", .long)
@@ -89,14 +74,11 @@ struct SeedTests {
 
     @Test("the simulator detects a partially applied transaction (C13)", .long)
     func findsPartialTransactions() {
-        var options = SimulationOptions()
-        options.plantedBug = .partialTransactions
-        let found = stride(from: 6, to: 600, by: 6).first { seed in
-            Simulation.run(seed: UInt64(seed), options: options).violations.contains {
+        let seeds = stride(from: 6 as UInt64, to: 600, by: 6)
+        #expect(
+            SeedSearch.detects(.partialTransactions, lastFoundAt: 6, among: seeds) {
                 $0.hasPrefix("ledger")
-            }
-        }
-        #expect(found != nil)
+            })
     }
 
     @Test("acknowledged writes survive a crash of all nodes at any time (D1, D2)", .long)
@@ -110,24 +92,16 @@ struct SeedTests {
 
     @Test("the simulator detects a reply sent before its record is persisted (D1)", .long)
     func findsRepliesBeforePersist() {
-        var options = SimulationOptions()
-        options.plantedBug = .repliesBeforePersist
-        let found = stride(from: 7, to: 200, by: 12).first { seed in
-            !Simulation.run(seed: UInt64(seed), options: options).violations.isEmpty
-        }
-        #expect(found != nil)
+        let seeds = stride(from: 7 as UInt64, to: 200, by: 12)
+        #expect(SeedSearch.detects(.repliesBeforePersist, lastFoundAt: 7, among: seeds))
     }
 
     @Test("the simulator detects a search on an owner below the minimum version (G4)", .long)
     func findsStaleSearches() {
-        var options = SimulationOptions()
-        options.plantedBug = .staleSearches
-        let found = (1...100 as ClosedRange<UInt64>).first { seed in
-            Simulation.run(seed: seed, options: options).violations.contains {
+        #expect(
+            SeedSearch.detects(.staleSearches, lastFoundAt: 1, among: 1...100) {
                 $0.contains("older than") || $0.contains("lost write")
-            }
-        }
-        #expect(found != nil)
+            })
     }
 
     @Test("a run with little memory evicts values (E1)", .long)

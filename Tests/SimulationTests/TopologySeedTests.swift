@@ -9,12 +9,8 @@ struct TopologySeedTests {
     private static func seeds(
         _ count: Int, where isSuitable: (SimulationPlan, TopologyScript) -> Bool
     ) -> [UInt64] {
-        var seeds: [UInt64] = []
-        for seed in 1...10_000 as ClosedRange<UInt64> where seeds.count < count {
-            let plan = SimulationPlan(seed: seed)
-            if let script = plan.topologyScript, isSuitable(plan, script) { seeds.append(seed) }
+        SeedSearch.first(count) { plan in plan.topologyScript.map { isSuitable(plan, $0) } ?? false
         }
-        return seeds
     }
 
     /// Runs a seed, expects no violation, and returns the coverage.
@@ -53,20 +49,15 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in removals",
         arguments: [
-            (.forgottenRemovals, .removeTwo(inTurn: false)),
-            (.forgottenRemovals, .removeTwo(inTurn: true)),
-            (.forgottenRemovals, .removeBesideAbsentMember), (.countedIsolation, .outage),
-        ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step)])
-    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, in step: TopologyScript.Step) {
-        var options = SimulationOptions()
-        options.plantedBug = bug
+            (.forgottenRemovals, .removeTwo(inTurn: false), 1),
+            (.forgottenRemovals, .removeTwo(inTurn: true), 3),
+            (.forgottenRemovals, .removeBesideAbsentMember, 4), (.countedIsolation, .outage, 1),
+        ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step, UInt64)])
+    func findsPlantedBug(
+        _ bug: NodeConfiguration.PlantedBug, in step: TopologyScript.Step, lastFoundAt known: UInt64
+    ) {
         let seeds = Self.seeds(12) { $1.steps.contains(step) }
-        #expect(
-            seeds.contains { seed in
-                Simulation.run(seed: seed, options: options).violations.contains {
-                    $0.hasSuffix("(M5)")
-                }
-            })
+        #expect(SeedSearch.detects(bug, lastFoundAt: known, among: seeds) { $0.hasSuffix("(M5)") })
     }
 
     @Test(
@@ -76,10 +67,7 @@ struct TopologySeedTests {
             (.nodeWideHistory, 2), (.keptPartitions, 2),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
-        var options = SimulationOptions()
-        options.plantedBug = bug
-        // Any change of the protocol alters the runs, so other seeds follow the one that is known.
-        let seeds = [known] + Self.seeds(300) { _, _ in true }
-        #expect(seeds.contains { !Simulation.run(seed: $0, options: options).violations.isEmpty })
+        #expect(
+            SeedSearch.detects(bug, lastFoundAt: known, among: Self.seeds(300) { _, _ in true }))
     }
 }

@@ -34,6 +34,7 @@ run_matching() {
     then
         passed=$(count ✔ "$log") && printf 'ok %4d s %4d tests  %s\n' $SECONDS "$passed" "$name"
         grep -a '➜ Test ' "$log" | sed '/LONG_TESTS/d; s/.*➜ Test/SKIPPED/'
+        grep -a '^NOTE: ' "$log" || true
     else
         echo "FAIL $name, with status $?; the log is $log" | tee "$log.failure"
         # After a crash or a timeout, the last test that started is the cause.
