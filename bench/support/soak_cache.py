@@ -50,7 +50,8 @@ class CacheRun(Run):
         self.swift = self.applications[-1]
         self.clients += self.applications + [
             kind(cluster, customers, self.applications) for kind in (FieldSearch, Erasure)]
-        self.clients.append(Attachments(cluster, self.has_room))
+        # Two of them fill the cache within the first round.
+        self.clients += [Attachments(name, cluster, self.has_room) for name in "ab"]
 
     def has_room(self):
         """Returns whether the last sample shows a node that can take more data."""
