@@ -35,7 +35,8 @@ struct GrepRecordTests {
             #expect(run.output == output, "\(flags): \(run.errors)")
             #expect(run.code == (output == "0\n" ? .negative : .success), "\(flags)")
         }
-        #expect(await node.run("grep", "--count-by", "$.s").errors.contains("not counted: 1 "))
+        let grouped = await node.run("grep", "--count-by", "$.s")
+        #expect(grouped.errors.contains("not counted: 1 record without"))
         let total = await node.run("grep", "--total", "--json")
         #expect(total.output.hasPrefix(#"{"type":"total","count":4}"#))
         #expect(await node.run("grep", "ok", "--timestamps").output.hasSuffix("Z a:3:ok\n"))

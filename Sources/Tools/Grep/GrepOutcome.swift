@@ -48,12 +48,12 @@ package struct GrepOutcome: Hashable {
             messages.append(note)
         }
         if summary.untimedValues > 0, query != nil {
-            messages.append(
-                "left out: \(summary.untimedValues) without RFC 3339 or Unix time in the time field"
-            )
+            let keys = summary.untimedValues.counted("key")
+            messages.append("left out: \(keys) without RFC 3339 or Unix time in the time field")
         }
         if summary.ungrouped > 0, query != nil {
-            messages.append("not counted: \(summary.ungrouped) without a value at the JSON path")
+            let records = summary.ungrouped.counted("record")
+            messages.append("not counted: \(records) without a value at the JSON path")
         }
         if summary.limitReached, let query {
             messages.append(
