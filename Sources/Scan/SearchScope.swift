@@ -43,7 +43,7 @@ final class SearchScope {
         selector = DocumentSelector(task.query)
         (partitions, time, order) = (task.partitions, task.time, task.query.order)
         positions = [task.position, task.after].compactMap { $0 }
-        (knowsRanks, coversWitnesses) = (!task.query.sortsByField, task.query.listsKeys)
+        (knowsRanks, coversWitnesses) = (!task.query.sortsByField, !task.query.needsHolders)
         admitsWholePrefix = positions.isEmpty && selector.admitsWholePrefix
         isUnfiltered = positions.isEmpty && selector.admitsAllDocuments
     }

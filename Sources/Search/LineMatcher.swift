@@ -705,8 +705,11 @@ extension GrepQuery {
             && !filter.examinesContent
     }
 
-    /// Whether the query selects every document and reads no value, so that a witness is a hit.
-    package var listsKeys: Bool {
-        selectsEveryDocument && !decodesValues && binary == .text && timeField == nil
+    /// Whether the query skips witnesses, and so is incomplete without their values (rule G6). Only
+    /// a listing does not, unless it asks all owners at QUORUM, as an export or a backup does.
+    package var needsHolders: Bool {
+        let listsKeys =
+            selectsEveryDocument && !decodesValues && binary == .text && timeField == nil
+        return !listsKeys || consistency == .quorum && options.searchesAllOwners
     }
 }

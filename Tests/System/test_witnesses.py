@@ -73,7 +73,9 @@ def test_a_killed_node_costs_only_unpopular_values(new_cluster):
     third.kill()
     assert first.run("grep", "-l", "^value 2 ")[0] == 3
     assert len(first.require("keys", "--consistency", "quorum").split()) > 0.95 * len(KEYS)
-    assert first.run("export", "--prefix", "popular")[0] == 3
+    code, lines = first.run("export")[:2]
+    assert code == 3 and lines.count('{"$key"') > 0.6 * len(KEYS)
+    assert first.metrics()['evictions_total{reason="lost"}'] == 0
     found = hits(first, KEYS, generation=2)
     assert 0.6 * len(KEYS) < len(found) < 0.95 * len(KEYS)
     assert set(hits(second, KEYS, generation=2)) <= set(found)

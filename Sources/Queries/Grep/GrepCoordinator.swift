@@ -927,14 +927,6 @@ extension GrepCoordinator {
     }
 }
 
-extension GrepQuery {
-    /// Whether a result without the values of witnesses is incomplete (rule G6). For a listing,
-    /// this is true only if it asks all owners at QUORUM, as an export or a backup does.
-    fileprivate var needsHolders: Bool {
-        !listsKeys || consistency == .quorum && options.searchesAllOwners
-    }
-}
-
 extension SearchState {
     /// The `error.type` of a search that ends in this state; nil if it has not failed.
     var errorType: GrepvineError.Code? {

@@ -110,17 +110,23 @@ struct WitnessGrepTests {
     }
 
     @Test(
-        "a listing has the keys of witnesses, and only that of a dump needs the holder",
+        "a listing has the keys of witnesses, except that of a dump, whose reads would evict them",
         arguments: levels, [false, true])
     func listing(level: GrepQuery.Consistency, asksAllOwners: Bool) {
         store("{a}1", on: [1], witnesses: [0, 2])
-        disconnect(1)
-        let result = test.grep {
-            $0 = .listingKeys()
-            ($0.consistency, $0.options.searchesAllOwners) = (level, asksAllOwners)
+        store("{a}2", on: [0, 1, 2], witnesses: [])
+        func list() -> QuorumGrepCluster.Result {
+            test.grep {
+                $0 = .listingKeys()
+                ($0.consistency, $0.options.searchesAllOwners) = (level, asksAllOwners)
+            }
         }
-        #expect(result.keys == ["{a}1"])
-        #expect(result.isComplete == (level == .one || !asksAllOwners))
+        let whole = list()
+        #expect(whole.isComplete && whole.keys == ["{a}1", "{a}2"])
+        disconnect(1)
+        let (result, isDump) = (list(), level == .quorum && asksAllOwners)
+        #expect(result.keys == (isDump ? ["{a}2"] : ["{a}1", "{a}2"]))
+        #expect(result.isComplete == !isDump)
     }
 
     @Test("the search of all key names by which `keys --long` lists is partial without the holder")
