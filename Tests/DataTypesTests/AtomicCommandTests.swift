@@ -137,6 +137,7 @@ struct AtomicCommandTests {
             ("expireat 2000", .integer(1), 2_000_000),
             ("pexpireat 1000001", .integer(1), 1_000_001),
             ("persist", .integer(0), nil), ("getex PX 5", .text("old"), 1_000_005),
+            ("set new EX 1 EX 2", .ok, 1_002_000), ("set new EX x EX 2", .ok, 1_002_000),
             ("set new EX 2", .ok, 1_002_000), ("setex 2 new", .ok, 1_002_000),
             ("psetex 2 new", .ok, 1_000_002), ("set new NX PX 30000", .null, nil),
         ])

@@ -31,6 +31,7 @@ struct RedisConnectionTests {
         arguments: [
             ("PING", "+PONG\r\n"), ("ping hello", "$5\r\nhello\r\n"),
             ("ECHO a", "$1\r\na\r\n"), ("GET absent", "$-1\r\n"), ("SET k v", "+OK\r\n"),
+            ("SET k v EX 1 EX 2", "+OK\r\n"), ("SET k v EX x ex 2", "+OK\r\n"),
             ("SET k v EX 10", "+OK\r\n"), ("SETEX k 10 v", "+OK\r\n"),
             ("PSETEX k 10 v", "+OK\r\n"), ("MSET a 1 b 2", "+OK\r\n"),
             ("MGET a b", "*2\r\n$-1\r\n$-1\r\n"), ("DEL a b c", ":0\r\n"),

@@ -162,9 +162,9 @@ extension AtomicCommand {
     private static let set: Handler = { (value, arguments, context) throws(CommandFailure) in
         var new = StoredValue(try arguments.copy(1))
         var condition: String?
-        var hasExpiry = false
+        var expected: ArraySlice<UInt8>?
+        var expiry: (option: String, position: Int?)?
         var returnsOld = false
-        var isConditionMet = true
         var reader = OptionReader(arguments, from: 2)
         while let option = try reader.next() {
             switch option {
@@ -182,27 +182,30 @@ extension AtomicCommand {
             case "NX", "XX", "IFEQ":
                 guard condition == nil else { throw .syntax }
                 condition = option
-                switch option {
-                case "NX": isConditionMet = value == nil
-                case "XX": isConditionMet = value != nil
-                default:
-                    guard !reader.isAtEnd else { throw .syntax }
-                    let expected = try arguments[reader.advance()]
-                    isConditionMet = try stringValue(value)?.bytes[...] == expected
-                }
+                guard option == "IFEQ" else { break }
+                guard !reader.isAtEnd else { throw .syntax }
+                expected = try arguments[reader.advance()]
             case "KEEPTTL", "EX", "PX", "EXAT", "PXAT":
-                guard !hasExpiry else { throw .syntax }
-                hasExpiry = true
-                if option == "KEEPTTL" {
-                    new.expiry = value?.expiry
-                } else {
-                    guard !reader.isAtEnd else { throw .syntax }
-                    new.expiry = try ExpiryArgument.time(
-                        option, try reader.integer(), context.now, command: "set")
-                }
+                // As in Valkey, the option may be repeated, and only its last argument is read.
+                guard expiry == nil || expiry?.option == option else { throw .syntax }
+                guard option == "KEEPTTL" || !reader.isAtEnd else { throw .syntax }
+                expiry = (option, option == "KEEPTTL" ? nil : reader.advance())
             default: throw .syntax
             }
         }
+        if let expiry, let position = expiry.position {
+            new.expiry = try ExpiryArgument.time(
+                expiry.option, try arguments.integer(position), context.now, command: "set")
+        } else if expiry != nil {
+            new.expiry = value?.expiry
+        }
+        let isConditionMet =
+            switch condition {
+            case "NX": value == nil
+            case "XX": value != nil
+            case "IFEQ": try stringValue(value)?.bytes[...] == expected
+            default: true
+            }
         let old = returnsOld ? reply(try stringValue(value)) : .null
         // Later commands of the same round or transaction must not find an expired value.
         let hasExpired = new.expiry.map { $0 <= context.now } ?? false

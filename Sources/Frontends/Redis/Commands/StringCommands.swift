@@ -17,10 +17,17 @@ enum StringCommands {
         }
         guard arguments.count > 3 else { return PendingCommand(.set(SetOptions()), .ok) }
         let unit = String(argument: arguments[3]).uppercasedKeyword
-        guard expiryUnits.contains(unit), arguments.count > 4 else { throw .syntax }
-        guard let number = Int64(argument: arguments[4]) else { throw .notInteger }
+        // As in Valkey, the option may be repeated, and only its last argument is read.
+        let repeatsUnit = stride(from: 5, to: arguments.count, by: 2).allSatisfy {
+            String(argument: arguments[$0]).uppercasedKeyword == unit
+        }
+        guard expiryUnits.contains(unit), repeatsUnit, arguments.count % 2 == 1 else {
+            throw .syntax
+        }
+        guard let number = Int64(argument: arguments[arguments.count - 1]) else {
+            throw .notInteger
+        }
         let time = try ExpiryArgument.time(unit, number, node.now.wall, command: "set")
-        guard arguments.count == 5 else { throw .syntax }
         return PendingCommand(.set(SetOptions(expiration: .at(time))), .ok)
     }
 
