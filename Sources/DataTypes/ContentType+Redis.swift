@@ -13,11 +13,11 @@ extension GrepvineContentType {
         }
     }
 
-    /// Returns the numeric type code (`kind`) for a Redis type name such as `hash`. An unknown name
-    /// yields 255, which matches no type.
-    package static func kind(redisName: String) -> UInt8 {
+    /// The type with a Redis name such as `hash`, in lower case.
+    init?(redisName: String) {
         let all: [GrepvineContentType] = [.bytes, .hash, .list, .set, .sortedSet, .stream]
-        return all.first { $0.redisName == redisName }?.kind ?? 255
+        guard let type = all.first(where: { $0.redisName == redisName }) else { return nil }
+        self = type
     }
 
     /// The type name that the TYPE command returns.

@@ -57,6 +57,8 @@ struct ExecTests {
             ("SCAN 0 MATCH", "syntax error"), ("SCAN 0 COUNT 0", "syntax error"),
             ("SCAN 0 COUNT -1", "syntax error"), ("SCAN x LIKE", "invalid cursor"),
             ("SCAN 0 COUNT x MATCH", "value is not an integer or out of range"),
+            ("SCAN 0 TYPE foo", "unknown type name 'foo'"),
+            ("SCAN 0 TYPE FoO COUNT 0", "unknown type name 'FoO'"),
             ("SET k v EX x y", "syntax error"), ("SET k v EX x PX 2", "syntax error"),
             ("SET k v EX 1 EX", "syntax error"), ("SET k v EX x NX y", "syntax error"),
             ("SET k v EX 1 EX x", "value is not an integer or out of range"),

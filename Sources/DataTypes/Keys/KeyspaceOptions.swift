@@ -4,8 +4,7 @@ package import GrepvineDistCore
 package struct ScanOptions {
     package private(set) var pattern: [UInt8]?
     package private(set) var count = 10
-    /// The name of a type, in lower case.
-    package private(set) var type: String?
+    package private(set) var type: GrepvineContentType?
 
     package init(_ command: ArgumentVector) throws(CommandFailure) {
         var reader = OptionReader(CommandArguments(command), from: 2)
@@ -14,7 +13,10 @@ package struct ScanOptions {
             switch option {
             case "MATCH": pattern = try reader.bytes()
             case "COUNT": count = try reader.count()
-            case "TYPE": type = try reader.keyword().lowercasedKeyword
+            case "TYPE":
+                let name = String(decoding: try reader.bytes().prefix(128), as: UTF8.self)
+                type = GrepvineContentType(redisName: name.lowercasedKeyword)
+                guard type != nil else { throw .error("ERR unknown type name '\(name)'") }
             default: throw .syntax
             }
             guard count > 0 else { throw .syntax }

@@ -211,7 +211,7 @@ extension CommandDefinition {
         if options.type != nil { try transaction.prepare(names) }
         for key in names {
             if let type = options.type,
-                try transaction.stored(key.bytes)?.contentType.redisName != type
+                try transaction.stored(key.bytes)?.contentType.redisName != type.redisName
             {
                 continue
             }

@@ -52,7 +52,7 @@ enum KeyspaceCommands {
         let limit = min(options.count, 10_000)
         var filter = client.keyFilter(for: arguments)
         filter.pattern = options.pattern
-        if let type = options.type { filter.kind = GrepvineContentType.kind(redisName: type) }
+        filter.kind = options.type?.kind
         // The keys of a scoped page are filtered while they are collected.
         let format = ReplyFormat.scanPage(filter.scope == nil ? filter : KeyFilter())
         return try start(KeyScan(format: format, filter: filter, cursor: cursor, limit: limit))
