@@ -18,9 +18,7 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let extra = (values[.rules] ?? "").split(separator: " ").map(String.init)
-        guard values.isSet(.role) || !extra.isEmpty else {
-            throw CommandError("--role or --rules is required")
-        }
+        try require(values.isSet(.role) || !extra.isEmpty, "--role or --rules is required")
         var rules = try ["on"] + invocation.grantedRules() + extra
         if !values[.certificateOnly] {
             rules.append(">" + (try CredentialLoader.newPassword(values, invocation.console)))
@@ -49,7 +47,7 @@ extension Command {
     ) { invocation in
         let name = "\(invocation.arguments[0])"
         let report = try await invocation.send(.deleteUsers([name]))
-        guard report.changedCount > 0 else { throw CommandError("no user \(name)", .negative) }
+        try require(report.changedCount > 0, "no user \(name)", .negative)
         return invocation.finish(report, "removed user \(name)") { $0.member("user", name) }
     }
 
@@ -61,7 +59,7 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        guard values.isSet(.role) else { throw CommandError("--role is required") }
+        try require(values.isSet(.role), "--role is required")
         let report = try await invocation.send(
             .createToken(
                 rules: try invocation.grantedRules(), lifetime: values[.tokenLifetime],
@@ -108,13 +106,12 @@ extension Invocation {
     fileprivate func grantedRules() throws(CommandError) -> [String] {
         let prefixes = values[.rolePrefixes]
         let role = values[.role]
-        guard role != nil || prefixes.isEmpty else { throw CommandError("--prefix needs --role") }
+        try require(role != nil || prefixes.isEmpty, "--prefix needs --role")
         // An unset shell variable must not grant all keys.
-        guard !prefixes.contains("") else { throw CommandError("--prefix must not be empty") }
-        guard role != .admin || prefixes.isEmpty else {
-            throw CommandError(
-                "--prefix cannot limit the role admin, which can grant itself any right")
-        }
+        try require(!prefixes.contains(""), "--prefix must not be empty")
+        try require(
+            role != .admin || prefixes.isEmpty,
+            "--prefix cannot limit the role admin, which can grant itself any right")
         var limits = AccountLimits()
         limits.requestsPerSecond = values[.limitRequests]
         limits.connections = values[.limitConnections]

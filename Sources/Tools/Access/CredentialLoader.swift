@@ -13,10 +13,9 @@ enum CredentialLoader {
             let given = settings.filter(values.isSet)
             let explicit = given.filter(values.isExplicit)
             let chosen = explicit.isEmpty ? given : explicit
-            guard chosen.count < 2 else {
-                throw CommandError(
-                    "--\(chosen[0].flag) and --\(chosen[1].flag) cannot be used together")
-            }
+            try require(
+                chosen.count < 2,
+                "--\(chosen[0].flag) and --\(chosen[1].flag) cannot be used together")
             return chosen.first
         }
         func secret(_ flag: Setting) throws(CommandError) -> String {

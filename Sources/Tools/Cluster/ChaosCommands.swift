@@ -24,9 +24,7 @@ extension Command {
         faults.duplicate = values[.duplicate]
         faults.delay = values[.delay]
         faults.jitter = values[.jitter]
-        guard faults != .none else {
-            throw CommandError("no fault given; use --drop, --delay, --jitter or --duplicate")
-        }
+        try require(faults != .none, "no fault given; use --drop, --delay, --jitter or --duplicate")
         return try await invocation.set(faults)
     }
 

@@ -23,16 +23,15 @@ extension Command {
                     ? "keys cannot be combined with --prefix or --glob"
                     : "no key given; usage: grepvine del [FLAGS] KEY…")
         }
-        guard values[.keyPrefix]?.isEmpty != true else {
-            throw CommandError(
-                "--prefix must not be empty; use --glob '*' to delete all keys of a database")
-        }
-        guard !values[.glob].contains("!") else {
-            throw CommandError("the glob ! is empty and protects no key; nothing was deleted")
-        }
-        guard deletion.version == nil || invocation.arguments.count == 1 else {
-            throw CommandError("--retrying requires exactly one key")
-        }
+        try require(
+            values[.keyPrefix]?.isEmpty != true,
+            "--prefix must not be empty; use --glob '*' to delete all keys of a database")
+        try require(
+            !values[.glob].contains("!"),
+            "the glob ! is empty and protects no key; nothing was deleted")
+        try require(
+            deletion.version == nil || invocation.arguments.count == 1,
+            "--retrying requires exactly one key")
         guard selectsByPattern else {
             let prefix = DatabaseKeyPrefix.prefix(values[.database] ?? 0)
             let keys = invocation.arguments.map { GrepvineKey(prefix + $0.bytes) }

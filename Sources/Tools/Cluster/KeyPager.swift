@@ -8,9 +8,9 @@ extension GrepQuery {
         let prefix: [UInt8] = values[.keyPrefix]?.bytes ?? []
         keyPrefix = try GrepvineKey.checkedPrefix(DatabaseKeyPrefix.prefix(database ?? 0) + prefix)
         filter.globs = values[.glob]
-        guard filter.globs.count <= GrepFilter.maxGlobs else {
-            throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
-        }
+        try require(
+            filter.globs.count <= GrepFilter.maxGlobs,
+            "--glob is given \(filter.globs.count) times, the limit is 64")
         let limit = GrepFilter.maxTextLength
         if let glob = filter.globs.first(where: { $0.utf8.count > limit }) {
             throw CommandError("--glob is \(glob.utf8.count) bytes, the limit is \(limit)")
@@ -21,10 +21,9 @@ extension GrepQuery {
 extension GrepvineKey {
     /// Returns `prefix`, or throws if it is longer than any key.
     static func checkedPrefix(_ prefix: [UInt8]) throws(CommandError) -> [UInt8] {
-        guard prefix.count <= GrepvineKey.maxLength else {
-            throw CommandError(
-                "the prefix is \(prefix.count) bytes, the limit is \(GrepvineKey.maxLength)")
-        }
+        try require(
+            prefix.count <= GrepvineKey.maxLength,
+            "the prefix is \(prefix.count) bytes, the limit is \(GrepvineKey.maxLength)")
         return prefix
     }
 }

@@ -82,15 +82,12 @@ extension Invocation {
         var rule = PrefixRule(validation: values[.anyValue] ? .anyValue : nil)
         if let text = values[.ruleTTL] {
             rule.lifetime = PrefixRule.Lifetime(text)
-            guard rule.lifetime != nil else {
-                throw CommandError(
-                    "--ttl: invalid value `\(text)`; expected never, or a duration such as 7d")
-            }
+            try require(
+                rule.lifetime != nil,
+                "--ttl: invalid value `\(text)`; expected never, or a duration such as 7d")
         }
         if let path = values[.schema] {
-            guard rule.validation == nil else {
-                throw CommandError("--schema and --any-value cannot be used together")
-            }
+            try require(rule.validation == nil, "--schema and --any-value cannot be used together")
             let json = try console.readFile(path)
             do {
                 rule.validation = .schema(try DocumentSchema(json).text)
@@ -98,9 +95,7 @@ extension Invocation {
                 throw CommandError("\(path): \(error.reason)")
             }
         }
-        guard rule != PrefixRule() else {
-            throw CommandError("--ttl, --schema or --any-value is required")
-        }
+        try require(rule != PrefixRule(), "--ttl, --schema or --any-value is required")
         return rule
     }
 

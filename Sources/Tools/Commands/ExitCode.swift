@@ -29,3 +29,10 @@ package struct CommandError: Error, Hashable {
         self.code = code
     }
 }
+
+/// Ends the command with a `CommandError` unless `condition` holds.
+package func require(
+    _ condition: Bool, _ message: @autoclosure () -> String, _ code: ExitCode = .failure
+) throws(CommandError) {
+    guard condition else { throw CommandError(message(), code) }
+}

@@ -39,9 +39,8 @@ package struct Console: Sendable {
     /// Asks a question on the terminal, and throws unless the answer is yes.
     package func confirm(_ question: String) throws(CommandError) {
         printMessage("\(question) [y/N]", terminator: " ")
-        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
-            throw CommandError("not confirmed; nothing was changed")
-        }
+        try require(
+            ["y", "yes"].contains(readLine()?.lowercased()), "not confirmed; nothing was changed")
     }
 
     /// Returns whether to colour the output. `--color` takes precedence, then NO_COLOR,

@@ -29,9 +29,9 @@ enum FileReader {
             guard count >= 0 else { throw CommandError(systemError) }
             if count == 0 { return bytes }
             bytes += chunk[..<count]
-            guard bytes.count <= limit else {
-                throw CommandError("file size exceeds the limit of \(ByteSizeFormat.text(limit))")
-            }
+            try require(
+                bytes.count <= limit, "file size exceeds the limit of \(ByteSizeFormat.text(limit))"
+            )
         }
     }
 

@@ -169,7 +169,7 @@ struct GrepCommandOptions {
         if values[.filesWithoutMatch] {
             query.output = .keysWithoutMatch
         } else if values.isGiven(.grep(.files)) {
-            guard query.grouping != .match else { throw CommandError("a count by match has no -l") }
+            try require(query.grouping != .match, "a count by match has no -l")
             query.output = .keys
         } else if values[.countMatches] || style.onlyMatching, !query.options.inverted {
             query.output = .matchCounts

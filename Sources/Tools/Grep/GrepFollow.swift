@@ -28,9 +28,9 @@ struct GrepFollow: FeedPrinter {
         if let order = values.input(of: .grep(.sort)).text, order != "none" {
             throw CommandError("--sort \(order) cannot be used with --follow")
         }
-        guard !values.isSet(.grep(.consistency)) || request.query.consistency == .quorum else {
-            throw CommandError("--follow always searches the existing documents at QUORUM")
-        }
+        try require(
+            !values.isSet(.grep(.consistency)) || request.query.consistency == .quorum,
+            "--follow always searches the existing documents at QUORUM")
         var (query, grep) = (ChangeQuery(), request.query)
         (grep.limit, grep.cursor) = (nil, nil)
         query.grep = grep

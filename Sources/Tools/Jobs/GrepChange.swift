@@ -33,14 +33,13 @@ struct GrepChange {
             let other = setting == .detach ? "--dry-run" : name
             throw CommandError("--\(setting.flag) cannot be used with \(other)")
         }
-        guard !values.isSet(.grep(.consistency)) || query.consistency == .quorum else {
-            throw CommandError("\(name) always searches at QUORUM")
-        }
-        guard invocation.console.canAsk || values[.confirmChange] || values[.dryRun] else {
-            throw CommandError(
-                "\(name) asks for confirmation, which needs a terminal; use --yes to confirm, or"
-                    + " --dry-run to count the documents; nothing was changed")
-        }
+        try require(
+            !values.isSet(.grep(.consistency)) || query.consistency == .quorum,
+            "\(name) always searches at QUORUM")
+        try require(
+            invocation.console.canAsk || values[.confirmChange] || values[.dryRun],
+            "\(name) asks for confirmation, which needs a terminal; use --yes to confirm, or"
+                + " --dry-run to count the documents; nothing was changed")
         (self.invocation, self.query) = (invocation, query)
         action = ttl.map(GrepJob.Action.expire) ?? .delete
         if let problem = GrepJob(query, action).patternProblem {

@@ -67,9 +67,9 @@ package struct ResolvedSettings: Sendable {
                 }
                 if setting.kind != .toggle, !setting.isRipgrepFlag {
                     // Operators override the settings of a node in wrapper scripts.
-                    guard setting.commands.contains("serve") else {
-                        throw CommandError("\(flag) cannot be given more than once")
-                    }
+                    try require(
+                        setting.commands.contains("serve"), "\(flag) cannot be given more than once"
+                    )
                     warnings.append("\(flag) was given more than once; using the last value")
                 }
             }

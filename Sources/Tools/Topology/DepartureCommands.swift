@@ -26,9 +26,9 @@ extension Command {
             }
             try await watcher.finish { report, _ in
                 let remaining = named.compactMap(report.topology.member)
-                guard remaining.allSatisfy({ $0.state == .leaving }) else {
-                    throw CommandError("the leave was aborted", .negative)
-                }
+                try require(
+                    remaining.allSatisfy { $0.state == .leaving }, "the leave was aborted",
+                    .negative)
                 return remaining.isEmpty
             }
             for member in named.compactMap(started.member) {

@@ -63,9 +63,9 @@ extension Command {
                 + " Otherwise the exit code is 1, and the output gives the reasons."
         ]
     ) { invocation in
-        guard invocation.values[.safeToStop] else {
-            throw CommandError("no check was selected; usage: grepvine check --safe-to-stop NAME")
-        }
+        try require(
+            invocation.values[.safeToStop],
+            "no check was selected; usage: grepvine check --safe-to-stop NAME")
         let names = invocation.names
         let reasons = try await invocation.cluster.use { try await $0.reasonsNotToStop(names) }
         let verdict =
@@ -93,9 +93,8 @@ extension TopologyChange {
                 "invalid change `\(words.joined(separator: " "))`; expected `leave NAME...`,"
                     + " `remove NAME...` or `replicas N`")
         }
-        guard !force || words.first == "remove" else {
-            throw CommandError("--force applies only to `topology plan remove`")
-        }
+        try require(
+            !force || words.first == "remove", "--force applies only to `topology plan remove`")
     }
 }
 

@@ -106,9 +106,7 @@ struct TopologyWatcher {
     mutating func finish(until isDone: (TopologyReport, Duration) throws -> Bool) async throws {
         let (report, isFinished) = try await wait(until: isDone)
         invocation.print(report)
-        guard isFinished else {
-            throw CommandError("--timeout expired; the cluster continues by itself", .negative)
-        }
+        try require(isFinished, "--timeout expired; the cluster continues by itself", .negative)
     }
 
     /// Like `fetch`, but returns nil after a failure that may pass.

@@ -9,9 +9,8 @@ struct CursorFile {
         guard path.bytes.withPath({ access($0, F_OK) == 0 || errno != ENOENT }) else { return nil }
         let words = String(decoding: try FileReader.read(path), as: UTF8.self)
             .split(whereSeparator: \.isWhitespace)
-        guard words.count == 1 else {
-            throw CommandError("\(path): the file does not hold a cursor; remove it to start again")
-        }
+        try require(
+            words.count == 1, "\(path): the file does not hold a cursor; remove it to start again")
         return String(words[0])
     }
 

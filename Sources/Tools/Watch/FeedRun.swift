@@ -47,9 +47,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         (self.query, self.limit, self.duration, self.printer) = (query, limit, duration, printer)
         (values, console) = (invocation.values, invocation.console)
         cursorFile = values[.cursorFile].map(CursorFile.init)
-        guard given == nil || cursorFile == nil else {
-            throw CommandError("--cursor cannot be used with --cursor-file")
-        }
+        try require(given == nil || cursorFile == nil, "--cursor cannot be used with --cursor-file")
         if let cursor = try cursorFile?.read() ?? given { self.query.start = .cursor(cursor) }
     }
 
@@ -125,7 +123,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
                 missingPartitions: batch.missingPartitions)
         }
         console.output.write(bytes: bytes)
-        guard console.output.flush() else { throw CommandError("cannot write to standard output") }
+        try require(console.output.flush(), "cannot write to standard output")
         // An idle feed writes nothing, so no write would detect a closed pipe.
         return !console.output.isClosed && (printer == nil || !console.output.hasLostReader)
     }

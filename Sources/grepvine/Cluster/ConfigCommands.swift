@@ -65,9 +65,7 @@ extension Invocation {
         let warning =
             "\(name) \(value) would delete keys: the fullest node would evict about"
             + " \(ByteSizeFormat.approximate(bytes))"
-        guard console.canAsk else {
-            throw CommandError("\(warning); use --yes to confirm; nothing was changed")
-        }
+        try require(console.canAsk, "\(warning); use --yes to confirm; nothing was changed")
         try console.confirm("\(warning). Continue?")
     }
 }

@@ -41,9 +41,7 @@ enum GossipKeyLoader {
         if argument == "-" || argument.hasPrefix("@") {
             let path = argument == "-" ? "/dev/stdin" : argument.dropFirst(1)
             let keys = try readKeys(path, console)
-            guard keys.count == 1 else {
-                throw CommandError("\(path): expected one key, found \(keys.count)")
-            }
+            try require(keys.count == 1, "\(path): expected one key, found \(keys.count)")
             return keys[0]
         }
         guard let key = argument.text.flatMap({ GrepvineSecretKey(text: $0) }) else {
@@ -72,7 +70,7 @@ extension GrepvineServerConfiguration {
         if gossipKeys.isEmpty, mode != .off, let directory = values[.tlsDir] {
             let path = RawArgument(directory + "/gossip.key")
             gossipKeys = try GossipKeyLoader.readKeys(path, console)
-            guard !gossipKeys.isEmpty else { throw CommandError("\(path): found no key") }
+            try require(!gossipKeys.isEmpty, "\(path): found no key")
             // Gossip takes the same steps as TLS when a running cluster turns both on.
             gossipEncryption = tlsMode.flatMap { NodeGossipEncryption(rawValue: $0.rawValue) }
         }

@@ -7,9 +7,7 @@ enum CommandLineTool {
     static func run(_ arguments: [RawArgument], on console: Console) async -> ExitCode {
         do {
             let code = try await dispatch(arguments, on: console)
-            guard console.output.flush() else {
-                throw CommandError("cannot write to standard output")
-            }
+            try require(console.output.flush(), "cannot write to standard output")
             return code
         } catch {
             let failure = error as? CommandError ?? CommandError("\(error)")

@@ -39,9 +39,7 @@ extension Command {
             let directories = try PerCoreDataDirectory.nodeDirectories(in: path)
             let before = reports.count
             for directory in directories { try verify(directory) }
-            guard reports.count > before || !isValid else {
-                throw CommandError("no records found in \(path)")
-            }
+            try require(reports.count > before || !isValid, "no records found in \(path)")
         }
         invocation.print(InspectFormatter.table(reports), json: InspectFormatter.json(reports))
         return isValid && reports.allSatisfy { $0.corruptRanges.isEmpty && $0.missingBytes == 0 }

@@ -17,11 +17,10 @@ enum PerCoreNodes {
     private static func check(_ base: GrepvineServerConfiguration, _ count: Int)
         throws(CommandError)
     {
-        guard base.respPort == nil || base.node.respMode == .cluster else {
-            throw CommandError(
-                "--cores \(count) requires --resp-mode cluster, which redirects Redis"
-                    + " clients to the core that owns each key, or --resp-port 0")
-        }
+        try require(
+            base.respPort == nil || base.node.respMode == .cluster,
+            "--cores \(count) requires --resp-mode cluster, which redirects Redis"
+                + " clients to the core that owns each key, or --resp-port 0")
         try base.checkPorts(count: count, flag: "--cores")
         let limits: [(flag: String, bytes: Int?, minimum: Int)] = [
             ("--max-memory", base.node.limits.maxMemory, minMemoryPerCore),
@@ -99,9 +98,7 @@ extension GrepvineServerConfiguration {
             .compactMap { name, port in port.map { (name: name, first: Int($0)) } }
         for (name, first) in ports {
             let need = "\(flag) \(count) needs \(count) consecutive ports from \(name) \(first)"
-            guard first + count - 1 <= Int(UInt16.max) else {
-                throw CommandError("\(need), which exceeds port 65535")
-            }
+            try require(first + count - 1 <= Int(UInt16.max), "\(need), which exceeds port 65535")
             for other in ports where other.name != name && (0..<count).contains(other.first - first)
             {
                 throw CommandError("\(need), which overlaps \(other.name) \(other.first)")

@@ -30,11 +30,10 @@ struct ConfigurationFile {
     func apply(to values: inout ResolvedSettings) throws(CommandError) {
         let known = Setting.all.compactMap(\.key)
         for (key, text) in entries {
-            guard known.contains(key) else {
-                throw CommandError(
-                    "\(path): unknown setting `\(key)`"
-                        + SpellingSuggestion.hint(for: key, among: known, format: { "`\($0)`" }))
-            }
+            try require(
+                known.contains(key),
+                "\(path): unknown setting `\(key)`"
+                    + SpellingSuggestion.hint(for: key, among: known, format: { "`\($0)`" }))
             guard let setting = values.settings.first(where: { $0.key == key }) else { continue }
             try values.set(setting, to: RawArgument(text), from: .file(path))
         }
@@ -53,10 +52,9 @@ struct ConfigurationFile {
             return entries
         case .array(let elements):
             let texts = elements.compactMap(\.scalar)
-            guard texts.count == elements.count else {
-                throw CommandError(
-                    "\(path): \(key): an array may contain only strings, numbers and booleans")
-            }
+            try require(
+                texts.count == elements.count,
+                "\(path): \(key): an array may contain only strings, numbers and booleans")
             return [(key, texts.joined(separator: ","))]
         default:
             if let text = value.scalar { return [(key, text)] }

@@ -14,11 +14,10 @@ enum EnvironmentSource {
         for (name, value) in variables.sorted(by: { $0.key < $1.key })
         where name.hasPrefix("GREPVINE_") && !ignoredVariables.contains(name) {
             if isKubernetesServiceVariable(name, value) { continue }
-            guard known.contains(name) else {
-                throw CommandError(
-                    "unknown environment variable \(name)"
-                        + SpellingSuggestion.hint(for: name, among: known))
-            }
+            try require(
+                known.contains(name),
+                "unknown environment variable \(name)"
+                    + SpellingSuggestion.hint(for: name, among: known))
             // An empty value counts as unset, because Compose files and templates expand unset
             // variables that way.
             guard !value.isEmpty,

@@ -33,9 +33,9 @@ final class CollectorClient: @unchecked Sendable {
         if !settings.headers.contains(where: { $0.name.lowercased() == "user-agent" }) {
             lines.append("User-Agent: grepvine/\(ServerVersion.version)")
         }
-        guard lines.allSatisfy({ grepvine_curl_add_header(handle, $0) }) else {
-            throw CommandError("libcurl cannot store the headers for the trace endpoint")
-        }
+        try require(
+            lines.allSatisfy { grepvine_curl_add_header(handle, $0) },
+            "libcurl cannot store the headers for the trace endpoint")
     }
 
     deinit { grepvine_curl_destroy(handle) }

@@ -52,7 +52,7 @@ final class SpanExporter: MeteredSpanSink, @unchecked Sendable {
             worker.run()
             self.hasEnded.signal()
         }
-        guard isStarted else { throw CommandError("cannot start the thread that exports traces") }
+        try require(isStarted, "cannot start the thread that exports traces")
     }
 
     /// Sends the remaining spans without retries, for at most `flushTime`, and ends the worker.

@@ -42,9 +42,8 @@ struct TraceExportSettings: Sendable {
         self.resource = resource
         guard let caFile else { return }
         let source = values.source(of: .traceCA)
-        guard url.hasPrefix("https:") else {
-            throw CommandError("\(source): a certificate authority needs an https endpoint")
-        }
+        try require(
+            url.hasPrefix("https:"), "\(source): a certificate authority needs an https endpoint")
         do { _ = try TLSContext(GrepvineTLSConfiguration(caFile: caFile)) } catch {
             throw CommandError("\(source): \(error)")
         }
@@ -53,11 +52,10 @@ struct TraceExportSettings: Sendable {
     private static func parse(_ endpoint: String, source: String) throws(CommandError)
         -> (url: String, isLoopback: Bool)
     {
-        guard !endpoint.contains(where: { "@?#".contains($0) }) else {
-            throw CommandError(
-                "\(source): the URL must not have a user, a query or a fragment; pass credentials"
-                    + " with --trace-headers-file")
-        }
+        try require(
+            !endpoint.contains(where: { "@?#".contains($0) }),
+            "\(source): the URL must not have a user, a query or a fragment; pass credentials"
+                + " with --trace-headers-file")
         let scheme = ["http://", "https://"].first(where: endpoint.lowercased().hasPrefix)
         let rest = endpoint.dropFirst(scheme?.count ?? 0)
         let authority = rest.prefix { $0 != "/" }
@@ -88,7 +86,7 @@ struct TraceExportSettings: Sendable {
             if line.isEmpty || line.first == "#" { continue }
             let source = "\(path): line \(index + 1)"
             let parts = line.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-            guard parts.count == 2 else { throw CommandError("\(source): expected NAME: VALUE") }
+            try require(parts.count == 2, "\(source): expected NAME: VALUE")
             let header = (name: parts[0].trimmed, value: parts[1].trimmed)
             try check(header, source: source)
             headers.removeAll { $0.name.lowercased() == header.name.lowercased() }
@@ -101,9 +99,9 @@ struct TraceExportSettings: Sendable {
         guard header.name.utf8.allSatisfy(\.isHTTPToken), !header.name.isEmpty else {
             throw CommandError("\(source): the name is not a valid HTTP header name")
         }
-        guard !reservedHeaders.contains(header.name.lowercased()) else {
-            throw CommandError("\(source): the header \(header.name) cannot be set")
-        }
+        try require(
+            !reservedHeaders.contains(header.name.lowercased()),
+            "\(source): the header \(header.name) cannot be set")
         guard !header.value.trimmed.isEmpty,
             header.value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
         else { throw CommandError("\(source): the value is empty or has a control character") }

@@ -46,9 +46,8 @@ final class ExportFile {
         let old = path.bytes.withPath { open($0, O_RDONLY | O_NONBLOCK | O_CLOEXEC) }
         if old >= 0 {
             defer { close(old) }
-            guard flock(old, LOCK_EX | LOCK_NB) == 0 else {
-                throw CommandError("\(path): another process is writing this file")
-            }
+            try require(
+                flock(old, LOCK_EX | LOCK_NB) == 0, "\(path): another process is writing this file")
             _ = path.bytes.withPath { unlink($0) }
         }
         let file = path.bytes.withPath { open($0, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode) }

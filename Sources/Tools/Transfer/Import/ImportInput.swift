@@ -31,9 +31,7 @@ final class ImportInput {
         guard path.bytes.withPath({ stat($0, &info) == 0 && access($0, R_OK) == 0 }) else {
             throw CommandError("\(path): \(systemError)")
         }
-        guard info.st_mode & S_IFMT != S_IFDIR else {
-            throw CommandError("\(path): is a directory")
-        }
+        try require(info.st_mode & S_IFMT != S_IFDIR, "\(path): is a directory")
     }
 
     deinit { if !isStandardInput, descriptor >= 0 { close(descriptor) } }

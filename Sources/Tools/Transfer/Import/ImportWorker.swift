@@ -64,9 +64,9 @@ final class ImportWorker {
     }
 
     private func work(under lease: JobLease) async throws {
-        guard job.parts.indices.contains(lease.part) else {
-            throw CommandError("the node assigned part \(lease.part), which the job does not have")
-        }
+        try require(
+            job.parts.indices.contains(lease.part),
+            "the node assigned part \(lease.part), which the job does not have")
         let part = job.parts[lease.part]
         var position = ImportRun.Position(offset: part.cursor, counts: part.counts)
         var isHeld = true

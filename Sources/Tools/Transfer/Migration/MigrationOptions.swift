@@ -74,17 +74,15 @@ struct MigrationOptions: Sendable {
             let line = try CredentialLoader.read(.fromPasswordFile, values, console)
             passwords.append(Array(line.utf8))
         }
-        guard passwords.count < 2 else {
-            throw CommandError(
-                "the source's password must come from only one of the URL, --from-password"
-                    + " (GREPVINE_FROM_PASSWORD) and --from-password-file")
-        }
+        try require(
+            passwords.count < 2,
+            "the source's password must come from only one of the URL, --from-password"
+                + " (GREPVINE_FROM_PASSWORD) and --from-password-file")
         guard let user = url.user else { return passwords }
-        guard !passwords.isEmpty else {
-            throw CommandError(
-                "the user in --from needs a password; set GREPVINE_FROM_PASSWORD, or use"
-                    + " --from-password-file; a password alone is written redis://:PASSWORD@HOST")
-        }
+        try require(
+            !passwords.isEmpty,
+            "the user in --from needs a password; set GREPVINE_FROM_PASSWORD, or use"
+                + " --from-password-file; a password alone is written redis://:PASSWORD@HOST")
         return [user] + passwords
     }
 
