@@ -15,21 +15,13 @@ struct RetryPolicy: Sendable {
         async throws(GrepvineError) -> Value
     {
         var deadline: Instant?
-        var earlier: GrepvineError?
         var backoff = Backoff(from: .milliseconds(40), to: .milliseconds(1280))
-        while true {
-            do {
-                return try await attempt()
-            } catch {
-                let now = SystemClock.instant()
-                let end = deadline ?? now + limit
-                deadline = end
-                guard error.isRetryable, now < end, !isStopped(), !Task.isCancelled else {
-                    throw error.following(earlier)
-                }
-                earlier = error.following(earlier)
-            }
-            try? await Task.sleep(for: backoff.next().jittered(by: 0.5))
+        return try await Self.retry(attempt) { failure in
+            let now = SystemClock.instant()
+            let end = deadline ?? now + limit
+            deadline = end
+            guard failure.isRetryable, now < end, !isStopped() else { return nil }
+            return backoff.next().jittered(by: 0.5)
         }
     }
 
@@ -40,18 +32,24 @@ struct RetryPolicy: Sendable {
     ) async throws(GrepvineError) -> Value {
         var backoff = Backoff(from: .milliseconds(100), to: .seconds(2))
         var remaining = attempts
+        return try await retry(attempt) { failure in
+            remaining -= 1
+            return remaining > 0 && isTransient(failure) ? backoff.next() : nil
+        }
+    }
+
+    /// Repeats `attempt` while `pause` returns a time to wait after its failure.
+    private static func retry<Value>(
+        _ attempt: () async throws -> Value, pause: (GrepvineError) -> Duration?
+    ) async throws(GrepvineError) -> Value {
         var earlier: GrepvineError?
         while true {
-            do throws(GrepvineError) {
-                return try await GrepvineError.catching { try await attempt() }
-            } catch {
-                remaining -= 1
-                guard remaining > 0, isTransient(error), !Task.isCancelled else {
-                    throw error.following(earlier)
-                }
-                earlier = error.following(earlier)
+            do { return try await GrepvineError.catching(attempt) } catch {
+                let failure = error.following(earlier)
+                guard let time = pause(error), !Task.isCancelled else { throw failure }
+                earlier = failure
+                try? await Task.sleep(for: time)
             }
-            try? await Task.sleep(for: backoff.next())
         }
     }
 }
