@@ -92,16 +92,13 @@ enum CommandLineTool {
     static func find(_ arguments: [RawArgument]) throws(CommandError) -> (
         Command, ArraySlice<RawArgument>
     ) {
-        if let command = Command.all.first(where: {
-            $0.name == arguments.prefix(2).map(\.description).joined(separator: " ")
-        }) {
-            return (command, arguments.dropFirst(command.name.contains(" ") ? 2 : 1))
+        for length in [2, 1] {
+            let name = arguments.prefix(length).map(\.description).joined(separator: " ")
+            guard let command = Command.all.first(where: { $0.name == name }) else { continue }
+            return (command, arguments.dropFirst(length))
         }
         guard let first = arguments.first?.description else {
             throw CommandError("no command given")
-        }
-        if let command = Command.all.first(where: { $0.name == first }) {
-            return (command, arguments.dropFirst())
         }
         let subcommands = Command.all.map(\.name).filter { $0.hasPrefix(first + " ") }
         if !subcommands.isEmpty {
