@@ -6,15 +6,8 @@ import GrepvineTransport
 
 /// EVAL and its variants, SCRIPT and FUNCTION (docs/design/data-types.md).
 enum ScriptingCommands {
-    static let specs = evaluationSpecs + managementSpecs
-
-    private static let evaluationSpecs = CommandDefinition.scripts.map { command in
-        RESPCommandSpec(
-            command,
-            submitting { (client, arguments, node) throws(CommandFailure) in
-                try evaluate(client, command, arguments, node)
-            })
-    }
+    static let specs =
+        CommandDefinition.scripts.map { RESPCommandSpec($0, evaluating($0)) } + managementSpecs
 
     private static let managementSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
@@ -31,26 +24,25 @@ enum ScriptingCommands {
 
     /// Implements `EVAL script numkeys [key …] [argument …]`. For EVALSHA, the first argument is
     /// the script's SHA1 digest.
-    private static func evaluate(
-        _ client: RedisConnection, _ command: CommandDefinition,
-        _ arguments: RESPArguments, _ node: Node
-    ) throws(CommandFailure) -> PendingCommand {
-        // Calls that wait share the text in the cache.
-        var buffer = CommandBuffer(
-            count: arguments.count, size: arguments.size - arguments[1].count)
-        for (index, argument) in arguments.enumerated() {
-            if index == 1 { buffer.append(ArraySlice()) } else { buffer.append(argument) }
+    private static func evaluating(_ command: CommandDefinition) -> RESPCommandSpec.Handler {
+        submitting { (client, arguments, node) throws(CommandFailure) in
+            // Calls that wait share the text in the cache.
+            var buffer = CommandBuffer(
+                count: arguments.count, size: arguments.size - arguments[1].count)
+            for (index, argument) in arguments.enumerated() {
+                if index == 1 { buffer.append(ArraySlice()) } else { buffer.append(argument) }
+            }
+            let call = buffer.last
+            guard node.context.scriptEngine != nil, call.scriptInputs != nil,
+                let text = command.route == .script(byHash: true)
+                    ? node.scripts[String(argument: arguments[1])]
+                    : node.scripts.source(arguments[1])
+            else { throw .error(error(forCall: call, node)) }
+            let isReadOnly = !command.isWrite || forbidsWrites(text[...])
+            var transaction = Transaction(.script(text, call: call))
+            (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
+            return PendingCommand(transaction)
         }
-        let call = buffer.last
-        guard node.context.scriptEngine != nil, call.scriptInputs != nil,
-            let text = command.route == .script(byHash: true)
-                ? node.scripts[String(argument: arguments[1])]
-                : node.scripts.source(arguments[1])
-        else { throw .error(error(forCall: call, node)) }
-        let isReadOnly = !command.isWrite || forbidsWrites(text[...])
-        var transaction = Transaction(.script(text, call: call))
-        (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
-        return PendingCommand(transaction)
     }
 
     /// Returns the error for a call of a script that cannot run: the node has no engine, the number
