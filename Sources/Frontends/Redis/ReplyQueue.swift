@@ -394,7 +394,7 @@ enum ReplyFormat {
     case expiry(ExpiryFormat)
     /// The result of evaluating a read-only command on the fetched value.
     indirect case readCommand(AtomicCommand, of: GrepvineKey)
-    /// A `CommandReply`, encoded as it is.
+    /// A result that is encoded as it is, such as a `CommandReply` or the text of CLIENT LIST.
     case commandReply
     /// Like `commandReply`, but null is encoded as a null array, as for EXEC and BLPOP.
     case nullableArray
@@ -403,8 +403,6 @@ enum ReplyFormat {
     /// WATCH: replies OK and records the key's version.
     case watch
     case keyCount
-    /// The text of CLIENT LIST or CLIENT INFO.
-    case clientList
     /// `CLIENT KILL ip:port`: OK, or an error if no client matched.
     case clientKill
     indirect case scanPage(KeyFilter)
@@ -413,7 +411,6 @@ enum ReplyFormat {
     /// RANDOMKEY: one key name, or null.
     case randomKey
     indirect case grep(GrepReplyBuffer)
-    case explanation
     case access(ACLSubcommands.Reply)
     /// PUBSUB CHANNELS for a restricted caller, with the rule of the subcommand.
     indirect case channels(CommandRule)

@@ -100,7 +100,7 @@ enum ClientSubcommands {
     private static func list(
         _ client: RedisConnection, _ filter: ClientFilter, _ node: Node
     ) -> CommandReply? {
-        let number = client.reserveReply(.clientList)
+        let number = client.reserveReply(.commandReply)
         node.context.perform(.listClients(filter, number))
         return nil
     }

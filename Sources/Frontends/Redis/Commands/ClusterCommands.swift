@@ -41,7 +41,7 @@ enum ClusterCommands {
             client, arguments, node, _ in
             let request = Request.explain(GrepvineKey(Array(arguments[1])))
             node.handle(
-                .request(request, client.reserveReply(.explanation), deadline: nil), at: node.now)
+                .request(request, client.reserveReply(.commandReply), deadline: nil), at: node.now)
         }
     ]
 
