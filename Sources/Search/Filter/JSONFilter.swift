@@ -278,10 +278,7 @@ package struct JSONFilter: Sendable {
 extension JSONExpression {
     /// The clauses of `JSONFilter.requiredStrings`.
     var requiredStrings: [[[UInt8]]] {
-        let all = clauses(withNames: false) + clauses(withNames: true)
-        var found: [[[UInt8]]] = []
-        for clause in all where !found.contains(clause) { found.append(clause) }
-        return found
+        (clauses(withNames: false) + clauses(withNames: true)).distinct
     }
 
     /// Returns the clauses that the expression, or its negation, requires.

@@ -44,10 +44,7 @@ struct RequiredStrings {
     /// The distinct clauses (sets of alternative strings) that the index can evaluate, because each
     /// of their strings contains a trigram.
     var usableClauses: [StringSet] {
-        var found: [StringSet] = []
-        for clause in exact.map({ [$0] }) ?? clauses
-        where Self.isUsable(clause) && !found.contains(clause) { found.append(clause) }
-        return found
+        (exact.map { [$0] } ?? clauses).filter(Self.isUsable).distinct
     }
 
     private static func isUsable(_ strings: StringSet) -> Bool {
@@ -155,11 +152,14 @@ struct RequiredStrings {
     /// Returns the distinct two-byte suffixes of `strings`, which suffice to form trigrams with the
     /// text that follows.
     private static func tails(of strings: StringSet) -> StringSet {
-        var tails: StringSet = []
-        for text in strings {
-            let tail = Array(text.suffix(2))
-            if !tails.contains(tail) { tails.append(tail) }
-        }
-        return tails
+        strings.map { Array($0.suffix(2)) }.distinct
+    }
+}
+
+extension Array where Element: Hashable {
+    /// The first occurrence of each element, in order.
+    var distinct: [Element] {
+        var seen: Set<Element> = []
+        return filter { seen.insert($0).inserted }
     }
 }
