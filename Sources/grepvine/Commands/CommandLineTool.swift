@@ -7,9 +7,7 @@ enum CommandLineTool {
     static func run(_ arguments: [RawArgument], on console: Console) async -> ExitCode {
         do {
             let code = try await dispatch(arguments, on: console)
-            guard console.output.flush() else {
-                throw CommandError("cannot write to standard output")
-            }
+            try require(console.output.flush(), "cannot write to standard output")
             return code
         } catch {
             let failure = error as? CommandError ?? CommandError("\(error)")
@@ -94,16 +92,13 @@ enum CommandLineTool {
     static func find(_ arguments: [RawArgument]) throws(CommandError) -> (
         Command, ArraySlice<RawArgument>
     ) {
-        if let command = Command.all.first(where: {
-            $0.name == arguments.prefix(2).map(\.description).joined(separator: " ")
-        }) {
-            return (command, arguments.dropFirst(command.name.contains(" ") ? 2 : 1))
+        for length in [2, 1] {
+            let name = arguments.prefix(length).map(\.description).joined(separator: " ")
+            guard let command = Command.all.first(where: { $0.name == name }) else { continue }
+            return (command, arguments.dropFirst(length))
         }
         guard let first = arguments.first?.description else {
             throw CommandError("no command given")
-        }
-        if let command = Command.all.first(where: { $0.name == first }) {
-            return (command, arguments.dropFirst())
         }
         let subcommands = Command.all.map(\.name).filter { $0.hasPrefix(first + " ") }
         if !subcommands.isEmpty {
