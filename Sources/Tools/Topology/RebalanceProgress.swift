@@ -33,7 +33,7 @@ struct RebalanceProgress {
         let seconds = (now - start.at) / .seconds(1)
         let rate = Int(exactly: (Double(bytes) / seconds).rounded(.down)) ?? Int.max
         line += ", \(ByteSizeFormat.approximate(rate))/s"
-        guard start.remaining > remaining else { return line }
+        guard remaining > 0, start.remaining > remaining else { return line }
         let left = Int(
             (seconds * Double(remaining) / Double(start.remaining - remaining)).rounded(.up))
         return line + ", about \(left < 120 ? "\(left)s" : "\(left / 60)m") left"
