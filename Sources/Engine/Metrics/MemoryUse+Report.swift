@@ -16,7 +16,7 @@ extension MemoryUse {
             MemoryUse("store", node.store.statistics.allocatedBytes),
             MemoryUse("clients", budget.bytes), MemoryUse("replication", outboxes + pending),
             MemoryUse("hints", node.handoff.bytes), MemoryUse("journal", journal ?? 0),
-            MemoryUse("tracking", node.tracker.bytes + node.holders.bytes),
+            MemoryUse("tracking", node.tracker.bytes + node.trackingTable.bytes),
             MemoryUse("replication.outboxes", outboxes), MemoryUse("replication.pending", pending),
         ]
         return totals

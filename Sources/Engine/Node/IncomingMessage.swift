@@ -268,7 +268,8 @@ struct IncomingMessage {
                 node.peerBatches.handleDeltaBatch(
                     body, from: sender, epoch: epoch, context, replica))
         case .deltaBaseMissing: node.writes.resend(request, to: sender, context, replica)
-        case .track: node.holders.handle(try decode(TrackMessage.self), envelope, context, replica)
+        case .track:
+            node.trackingTable.handle(try decode(TrackMessage.self), envelope, context, replica)
         case .invalidate: node.tracker.handle(try decode(InvalidateMessage.self), envelope, context)
         }
     }

@@ -58,7 +58,7 @@ extension Node {
         leave(visit(&keyspaceQueries))
         leave(visit(&statusQueries))
         leave(visit(&feeds))
-        leave(visit(&holders))
+        leave(visit(&trackingTable))
         leave(visit(&tracker))
 
         // The order of the rest does not matter.
@@ -100,7 +100,7 @@ extension GrepCoordinator: NodeComponent {}
 extension KeyspaceQueryCoordinator: NodeComponent {}
 extension StatusQueries: NodeComponent {}
 extension FeedCoordinator: NodeComponent {}
-extension HolderTable: NodeComponent {}
+extension TrackingTable: NodeComponent {}
 extension KeyTracker: NodeComponent {}
 extension AccessControl: NodeComponent {}
 extension SegmentIndexer: NodeComponent {}

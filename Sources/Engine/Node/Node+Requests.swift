@@ -332,7 +332,7 @@ extension Node {
         let sizes =
             peers.all.map(\.outbox.count) + [
                 writes.bytes, handoff.bytes, tracker.bytes,
-                holders.bytes, journalService.journal?.entries.bytes ?? 0,
+                trackingTable.bytes, journalService.journal?.entries.bytes ?? 0,
             ]
         let rest = total - store.statistics.allocatedBytes - clients - peerBuffers
         context.setMemoryShare(MemoryAllowance.share(of: rest, among: sizes))
@@ -669,7 +669,7 @@ extension Node {
 
     @inline(__always)
     private var hasUnpublishedChanges: Bool {
-        replica.store.keyChanges.hasBatch || tracker.hasOutput || holders.hasOutput
+        replica.store.keyChanges.hasBatch || tracker.hasOutput || trackingTable.hasOutput
     }
 
     @inline(never)
@@ -677,7 +677,7 @@ extension Node {
         // A tracker and an owner on the same node exchange their messages as events.
         repeat {
             distributeChanges()
-            holders.send(context, replica)
+            trackingTable.send(context, replica)
             dispatchEvents()
             tracker.send(context)
             dispatchEvents()
@@ -690,7 +690,7 @@ extension Node {
         let batch = replica.keyChanges.take()
         pubSub.collect(batch, context, replica)
         if batch.hasFlush { tracker.invalidateAll() }
-        holders.apply(batch, context, replica)
+        trackingTable.apply(batch, context, replica)
     }
 }
 

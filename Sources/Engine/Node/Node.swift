@@ -43,7 +43,7 @@ package final class Node {
     package var pubSub: PubSub
     /// The two sides of client-side caching: for this node's clients, and as an owner (rule I2).
     var tracker = KeyTracker()
-    var holders = HolderTable()
+    var trackingTable = TrackingTable()
     /// Runs blocking commands, and wakes them when their keys change.
     var blocked = BlockedClients()
     package var keyspaceQueries = KeyspaceQueryCoordinator()

@@ -50,7 +50,7 @@ package struct KeyTracker {
     private static let maxReleasedKeys = 1024
     private static let sweptPartitions = 16
 
-    package private(set) var table = TrackingTable<TrackedEntry>()
+    package private(set) var table = TrackedKeys<TrackedEntry>()
     package private(set) var clients: [UInt64: TrackingClient] = [:]
     private var holdCount = 0
     /// The partitions that may have entries with clients that have released them.

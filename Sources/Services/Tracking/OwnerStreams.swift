@@ -66,7 +66,7 @@ struct OwnerStreams {
     }
 
     /// Opens the missing streams, continues their registrations, and sends a heartbeat on each.
-    mutating func sendHeartbeat(_ table: TrackingTable<TrackedEntry>, _ context: NodeContext) {
+    mutating func sendHeartbeat(_ table: TrackedKeys<TrackedEntry>, _ context: NodeContext) {
         let followsGap = lastHeartbeat > 0
         lastHeartbeat += 1
         times = times.suffix(Self.maxHeartbeats - 1) + [context.now.instant]
@@ -174,7 +174,7 @@ struct OwnerStreams {
     }
 
     private mutating func registerPartitions(
-        of table: TrackingTable<TrackedEntry>, with node: NodeID, _ context: NodeContext
+        of table: TrackedKeys<TrackedEntry>, with node: NodeID, _ context: NodeContext
     ) {
         guard let registered = streams[node]?.registered, registered.count < Partition.count,
             let topology = context.topology

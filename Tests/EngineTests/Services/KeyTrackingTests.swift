@@ -189,11 +189,11 @@ struct KeyTrackingTests {
         let client = PollingClient()
         for key: GrepvineKey in ["a", "b", "c", "d", "e"] { client.read(key) }
         let (tracker, owner) = (client.cluster.nodes[0].node, client.cluster.nodes[2].node)
-        #expect(tracker.trackedKeyCount == 5 && owner.holders.count == 5)
+        #expect(tracker.trackedKeyCount == 5 && owner.trackingTable.count == 5)
         tracker.context.setMemoryShare(1000)
         owner.context.setMemoryShare(0)
         client.cluster.advance(.milliseconds(200))
-        #expect(tracker.trackedKeyCount == 3 && owner.holders.count == 0)
+        #expect(tracker.trackedKeyCount == 3 && owner.trackingTable.count == 0)
     }
 
     @Test("clients share the bytes of a key, and an owner counts each node that holds it (W6)")
@@ -204,7 +204,7 @@ struct KeyTrackingTests {
             let key = GrepvineKey(String(repeating: "k", count: 100))
             test.node.handle(.request(.trackedGet(key), id, deadline: nil), at: test.now)
             _ = cluster.exchange()
-            return cluster.nodes[2].node.holders.bytes
+            return cluster.nodes[2].node.trackingTable.bytes
         }
         let sizes = [read(on: 0, by: 5), read(on: 0, by: 6), read(on: 1, by: 5)]
         #expect(sizes[0] == sizes[1] && sizes[1] < sizes[2])
@@ -213,7 +213,7 @@ struct KeyTrackingTests {
         #expect(addresses.count == 2 && Set(addresses).count == 1)
         cluster.runElsewhere("SET \(keys[0]) 1")
         _ = cluster.exchange()
-        #expect(cluster.nodes.map { $0.node.holders.bytes } == [0, 0, 0])
+        #expect(cluster.nodes.map { $0.node.trackingTable.bytes } == [0, 0, 0])
     }
 
     @Test("a change is announced if the quorum shrinks while its reports arrive")
@@ -280,10 +280,10 @@ struct KeyTrackingTests {
         let client = PollingClient()
         client.read("k")
         let nodes = client.cluster.nodes
-        #expect(nodes.map { $0.node.holders.count } == [1, 1, 1])
+        #expect(nodes.map { $0.node.trackingTable.count } == [1, 1, 1])
         nodes[0].node.handle(.sessionClosed(5), at: nodes[0].now)
         client.cluster.run(for: .milliseconds(5200))
-        #expect(nodes.map { $0.node.holders.bytes + $0.node.tracker.bytes } == [0, 0, 0])
+        #expect(nodes.map { $0.node.trackingTable.bytes + $0.node.tracker.bytes } == [0, 0, 0])
     }
 
     @Test("the messages of a stream are decoded as they were encoded, and rejected if cut short")
