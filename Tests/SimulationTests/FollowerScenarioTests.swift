@@ -93,7 +93,7 @@ struct FollowerScenarioTests {
 
     @Test(
         "a feed reports a gap after a blackout that moves the clocks back, unless it trusts them",
-        arguments: [nil, NodeConfiguration.PlantedBug.clockedWitnesses])
+        arguments: [nil, NodeConfiguration.PlantedBug.clockedCompleteness])
     func clockRewind(_ bug: NodeConfiguration.PlantedBug?) {
         var options = SimulationOptions()
         options.plantedBug = bug

@@ -276,7 +276,7 @@ package struct JournalInspectReply: DecodablePeerMessage, WireStruct, Equatable 
     var items: [Item]
 }
 
-/// Asks an owner for the end of its journal, and for the evidence that can make it a witness of
+/// Asks an owner for the end of its journal, and for the evidence that can make it complete for
 /// some partitions (rule F4). The owner replies at once, unless its journal is off.
 package struct JournalProbeMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.journalProbe

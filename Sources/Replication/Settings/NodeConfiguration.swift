@@ -240,9 +240,9 @@ public struct NodeConfiguration: Sendable {
         case silentGaps
         /// A stream of changes reports a gap for a hole in any one journal.
         case needlessGaps
-        /// A stream of changes takes a restarted journal for a witness if the cluster time is
+        /// A stream of changes takes a restarted journal for complete if the cluster time is
         /// earlier than its reader's last read (violates F4).
-        case clockedWitnesses
+        case clockedCompleteness
     }
 
     /// Selects the peers to which message bodies above about 1 KiB are sent compressed.

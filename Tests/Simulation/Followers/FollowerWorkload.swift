@@ -305,7 +305,7 @@ extension FollowerWorkload {
         let lacking = follower.machinesWithoutHistory.union(follower.unprovenMachines)
             .union(reset.map(\.index))
         // A journal covers only the last time that its node has owned a partition, and a last
-        // witness cannot hand a partition over alone. Both can happen if an abort or a leave
+        // complete journal cannot hand a partition over alone. Both can happen if an abort or a leave
         // interrupts a plan.
         let causes = [simulator.plan.topologyScript?.mayReturnPartitions == true, !lacking.isEmpty]
         let steps = simulator.plan.topologyScript?.steps ?? []

@@ -39,7 +39,7 @@ package final class ChangeStream {
     /// See `FeedCursor.startIntersection`. It is final once the reader has a cursor.
     private var startIntersection: Int
     var delivered: DeliveredStates
-    private var review = WitnessReview()
+    private var review = CompletenessReview()
     var probes = ProbeRounds()
 
     // The work in progress.
@@ -150,7 +150,7 @@ package final class ChangeStream {
             requestBatches(context)
             guard fixStart(context) else { return }
         }
-        updateWitnesses(in: topology, context)
+        updateCompleteness(in: topology, context)
         guard queue.isEmpty else { return }
         if phase == .existing {
             continueExisting(in: topology, context)
@@ -160,7 +160,7 @@ package final class ChangeStream {
         }
     }
 
-    /// A reader that stops when it has caught up must first have had the chance to gain witnesses.
+    /// Before a reader stops as caught up, journals must have had the chance to become complete.
     private func isCaughtUp(_ context: NodeContext) -> Bool {
         phase == .following && queue.isEmpty && !probes.delaysReader && hasReadAll(context)
     }
@@ -217,7 +217,7 @@ extension ChangeStream {
     }
 
     /// Forgets the nodes that have left. The review that found them unavailable has already
-    /// made witnesses of the journals that continue theirs.
+    /// marked the journals that continue theirs as complete.
     private func removeDepartedSources(in topology: Topology, _ context: NodeContext) {
         guard sources.count > topology.members.count else { return }
         sources.removeAll { !isRelevant($0.node, context) }
@@ -285,8 +285,8 @@ extension ChangeStream {
     }
 
     /// Fixes the start once the members have reported the ends of their journals. The stream waits
-    /// longer for a slow member if a partition would have no witness without it. The stream fails
-    /// if such a partition remains and this node is cut off from the majority.
+    /// longer for a slow member if a partition would have no complete journal without it. The
+    /// stream fails if such a partition remains and this node is cut off from the majority.
     private func fixStart(_ context: NodeContext) -> Bool {
         guard case .starting(let since) = phase else { return true }
         let absent = sources.filter { $0.progress == nil }
@@ -321,13 +321,14 @@ extension ChangeStream {
         _ batch: JournalBatchMessage, clock: HybridTimestamp, at index: Int, in topology: Topology,
         _ context: NodeContext
     ) {
-        // The batch may end a witness's interval, which has first to serve the other journals.
-        if sources[index].coverage != nil { addWitnesses(in: topology) }
+        // The batch may end a complete interval, which has first to serve the other journals.
+        if sources[index].coverage != nil { extendCompleteness(in: topology) }
         let hasLapsed = context.now.wall - readAt >= context.timeouts.journalRetention
         sources[index].begin(batch, clock: clock, isStart: isStarting, hasLapsed: hasLapsed)
-        if context.configuration.plantedBugs.contains(.clockedWitnesses), context.now.wall < readAt
+        if context.configuration.plantedBugs.contains(.clockedCompleteness),
+            context.now.wall < readAt
         {
-            sources[index].becomeWitness(of: PartitionSet(Array(Partition.all)))
+            sources[index].becomeComplete(for: PartitionSet(Array(Partition.all)))
         }
         review.due = .start
     }
@@ -488,9 +489,9 @@ extension ChangeStream {
     }
 }
 
-/// The result of a stream's last review of its witnesses, and the conditions under which it was
+/// The result of a stream's last review of completeness, and the conditions under which it was
 /// made.
-struct WitnessReview {
+struct CompletenessReview {
     /// The epoch of the last topology whose members were made sources.
     var epoch: UInt64 = 0
     var availability: [FeedSource.Availability] = []
@@ -499,25 +500,25 @@ struct WitnessReview {
     var missingPartitions = 0
 }
 
-/// A stream's rounds of probes, which run while an owner's journal is not a witness. One round
-/// collects evidence, and the next fixes how far the witnesses must be read before it counts.
+/// A stream's rounds of probes, which run while an owner's journal is not complete. One round
+/// collects evidence, and the next fixes how far the complete ones must be read before it counts.
 struct ProbeRounds {
     static let interval = Duration.milliseconds(250)
 
-    /// Whether the last review found an owner whose journal is not a witness.
+    /// Whether the last review found an owner whose journal is not complete.
     var isWanted = false
     var isRunning = false
     var startedAt = Instant.start
     var finished = 0
 
-    /// Whether the stream has yet to finish the two rounds that it takes to gain a witness.
+    /// Whether the stream has yet to finish the two rounds that make a journal complete.
     var delaysReader: Bool { isWanted && finished < 2 }
 }
 
-/// The witnesses of each partition, and the gap that follows the loss of the last (rule F4).
+/// Each partition's complete journals, and the gap that follows the loss of the last (rule F4).
 extension ChangeStream {
-    /// The time for which a gap is delayed because an unreachable owner may return as a witness.
-    private static let witnessTimeout = Duration.seconds(30)
+    /// How long a gap is delayed because an unreachable owner may return with a complete journal.
+    private static let returnTimeout = Duration.seconds(30)
     private static let reviewInterval = Duration.seconds(1)
 
     package func receive(_ reply: JournalProbeReply, _ envelope: MessageEnvelope) {
@@ -525,13 +526,13 @@ extension ChangeStream {
         sources[index].receive(reply, to: envelope.request)
     }
 
-    /// Ends a complete round of probes, reviews the witnesses, and begins the next round.
-    private func updateWitnesses(in topology: Topology, _ context: NodeContext) {
+    /// Ends a finished round of probes, reviews completeness, and begins the next round.
+    private func updateCompleteness(in topology: Topology, _ context: NodeContext) {
         if probes.isRunning, isRoundComplete(context) {
             (probes.isRunning, probes.finished) = (false, probes.finished + 1)
             review.due = .start
         }
-        reviewWitnesses(in: topology, context)
+        reviewCompleteness(in: topology, context)
         guard probes.isWanted, !probes.isRunning, phase == .following,
             !review.availability.contains(.pending),
             probes.delaysReader || context.now.instant - probes.startedAt >= ProbeRounds.interval
@@ -553,40 +554,40 @@ extension ChangeStream {
         }
     }
 
-    /// Makes witnesses of all journals that the rule admits, also by way of each other.
-    private func addWitnesses(in topology: Topology) {
+    /// Marks all journals that the rule admits as complete, also by way of each other.
+    private func extendCompleteness(in topology: Topology) {
         var hasAdded = true
         while hasAdded {
             hasAdded = false
             for index in sources.indices where !sources[index].unproven.isEmpty {
-                let (rule, source) = (WitnessRule(sources: sources), sources[index])
+                let (rule, source) = (CompletenessRule(sources: sources), sources[index])
                 let admitted = source.unproven.filter {
                     rule.admits(source, for: $0, intersection: topology.quorumIntersection(of: $0))
                 }
-                sources[index].becomeWitness(of: PartitionSet(admitted))
+                sources[index].becomeComplete(for: PartitionSet(admitted))
                 if !admitted.isEmpty { hasAdded = true }
             }
         }
     }
 
-    /// Adds witnesses, and reports a gap if partitions have lost their last one.
-    private func reviewWitnesses(in topology: Topology, _ context: NodeContext) {
+    /// Adds complete journals, and reports a gap if partitions have lost their last one.
+    private func reviewCompleteness(in topology: Topology, _ context: NodeContext) {
         let availability = sources.map { $0.availability(context) }
         guard availability != review.availability || review.due <= context.now.instant else {
             return
         }
         (review.availability, review.due) = (availability, nextReview(after: context.now.instant))
-        addWitnesses(in: topology)
+        extendCompleteness(in: topology)
         var (missing, lost) = (partitionsWithoutQuorum(in: topology, context), 0)
         let readable = zip(sources, availability).filter { $1 == .readable }.map(\.0)
         let wasTrimmed = sources.contains { $0.progress?.wasTrimmed == true }
-        // A source that is about to answer may be the witness.
-        for partition in availability.contains(.pending) ? [] : Self.unwitnessed(by: readable) {
+        // A source that is about to answer may have the complete journal.
+        for partition in availability.contains(.pending) ? [] : Self.incomplete(in: readable) {
             let owners = readable.compactMap { $0.coverage?[partition] }.filter { $0.end == nil }
             let hasMoved = owners.contains { $0.takeover != nil }
             let isUndecided =
                 hasMoved && Self.mayLackHandover(of: partition, among: readable)
-                || awaitsWitness(of: partition, hasMoved, in: topology, context)
+                || awaitsCompleteJournal(of: partition, hasMoved, in: topology, context)
             if owners.isEmpty || isUndecided && !wasTrimmed {
                 missing.insert(partition)
             } else {
@@ -597,7 +598,7 @@ extension ChangeStream {
         if lost > 0 {
             // A gap stands for all earlier changes, so no journal has left out anything since.
             let all = PartitionSet(Array(Partition.all))
-            for index in sources.indices { sources[index].becomeWitness(of: all) }
+            for index in sources.indices { sources[index].becomeComplete(for: all) }
             let gap = FeedGap(reason: wasTrimmed ? .trimmed : .lost, partitions: lost)
             if !context.configuration.plantedBugs.contains(.silentGaps) {
                 emit(.gap(gap), context)
@@ -605,9 +606,9 @@ extension ChangeStream {
         }
         costlyInvariant(
             availability.contains(.pending)
-                || Self.unwitnessed(by: sources.filter { $0.availability(context) == .readable })
+                || Self.incomplete(in: sources.filter { $0.availability(context) == .readable })
                     .allSatisfy(missing.contains),
-            rule: "F4", "a partition has no witness, and is neither missing nor part of a gap")
+            rule: "F4", "a partition has no complete journal, and is neither missing nor in a gap")
         probes.isWanted =
             lost == 0
             && readable.contains { source in
@@ -615,18 +616,18 @@ extension ChangeStream {
             }
     }
 
-    /// Returns the partitions whose witnesses among the sources have all been read to their ends.
-    private static func unwitnessed(by sources: [FeedSource]) -> [Partition] {
+    /// Returns the partitions whose complete journals among the sources have all been read to the end.
+    private static func incomplete(in sources: [FeedSource]) -> [Partition] {
         Partition.all.filter { partition in
             !sources.contains { source in
-                guard let interval = source.witnessedInterval(of: partition) else { return false }
+                guard let interval = source.completeInterval(of: partition) else { return false }
                 return interval.end.map(source.hasPassed) != true
             }
         }
     }
 
-    /// Whether an owner between the last witness and the present one may have yet to report its
-    /// coverage. A probe that follows the present owner's evidence rules that out.
+    /// Whether an owner between the last complete journal and the present one may have yet to
+    /// report its coverage. A probe that follows the present owner's evidence rules that out.
     private static func mayLackHandover(of partition: Partition, among sources: [FeedSource])
         -> Bool
     {
@@ -645,14 +646,14 @@ extension ChangeStream {
     }
 
     /// Whether a node that may be a current or former owner has been silent for only a short time.
-    private func awaitsWitness(
+    private func awaitsCompleteJournal(
         of partition: Partition, _ hasMoved: Bool, in topology: Topology, _ context: NodeContext
     ) -> Bool {
         sources.contains { source in
             source.availability(context) == .unavailable
                 && (topology.isOwner(source.node, of: partition)
                     || source.coverage.map { $0[partition] != nil } ?? hasMoved)
-                && context.timeSinceLastFrame(from: source.node) < Self.witnessTimeout
+                && context.timeSinceLastFrame(from: source.node) < Self.returnTimeout
         }
     }
 

@@ -15,7 +15,7 @@ package struct FeedCursor: Equatable {
         var priorClock: HybridTimestamp
         /// The version of the last coverage that the reader has seen.
         var coverageVersion = Instant.start
-        /// The partitions in that coverage of which the journal is not a witness (rule F4).
+        /// The partitions in that coverage for which the journal is not complete (rule F4).
         var unproven = PartitionSet()
         /// Whether `firstOffset` is the reader's start, and not the end of a hole. It is cleared
         /// if the reader may have received an older state than the node had then (rule F3).

@@ -172,13 +172,13 @@ extension FeedSource {
     }
 }
 
-/// The journal as a witness (rule F4).
+/// The journal's completeness (rule F4).
 extension FeedSource {
-    /// The covered partitions of which the journal is not a witness.
+    /// The covered partitions for which the journal is not complete.
     var unproven: [Partition] { coverage == nil ? [] : progress?.unproven.elements ?? [] }
 
-    /// Returns the interval of a partition, if the journal is a witness of it.
-    func witnessedInterval(of partition: Partition) -> JournalCoverage.Interval? {
+    /// Returns the interval of a partition, if the journal is complete for it.
+    func completeInterval(of partition: Partition) -> JournalCoverage.Interval? {
         progress?.unproven.contains(partition) == false ? coverage?[partition] : nil
     }
 
@@ -194,7 +194,7 @@ extension FeedSource {
         progress.map { $0.position.offset >= end.offset } ?? false
     }
 
-    mutating func becomeWitness(of partitions: PartitionSet) {
+    mutating func becomeComplete(for partitions: PartitionSet) {
         progress?.unproven.subtract(partitions)
         if progress?.unproven.isEmpty == true { progress?.wasTrimmed = false }
     }

@@ -126,7 +126,7 @@ extension JournalService {
     }
 
     private mutating func startIfRequested(_ context: NodeContext, _ replica: LocalReplica) {
-        // Until it knows the time, a restarted node covers no partition and could not be a witness.
+        // Until it knows the time, a restarted node covers no partition and could not be complete.
         guard journal == nil, context.now.instant < activeUntil,
             context.time.isKnown || context.isSoleOwner
         else { return }

@@ -152,8 +152,8 @@ struct FeedFaultTests {
         #expect(resumed.lines == ["set b"] && resumed.batches.last?.missingPartitions == 0)
     }
 
-    @Test("a gap is delayed while a cut-off owner may be a witness")
-    func cutOffWitness() {
+    @Test("a gap is delayed while a cut-off owner may have a complete journal")
+    func cutOffCompleteJournal() {
         let feed = FeedCluster(owners: [1, 2])
         let cursor = feed.close(feed.open())
         feed.set("a", "v")
@@ -299,7 +299,7 @@ struct FeedFaultTests {
     }
 
     @Test("a cut-off node starts no stream if it has no journal of some partition")
-    func startWithoutWitness() {
+    func startWithoutCompleteJournal() {
         let feed = FeedCluster(owners: [1])
         feed.disconnect(0)
         let reader = feed.open()

@@ -134,15 +134,15 @@ struct InspectionRuleTests {
     }
 }
 
-@Suite("Witnesses of a partition (rule F4)")
-struct WitnessRuleTests {
+@Suite("Complete journals of a partition (rule F4)")
+struct CompletenessRuleTests {
     private typealias Interval = JournalCoverage.Interval
 
     private let partition = Partition(number: 0)
 
     /// Returns a source that has been read to offset 10, and has been probed there.
     private func source(
-        _ number: UInt64, isWitness: Bool, takeover: UInt64? = nil, end: Interval.End? = nil,
+        _ number: UInt64, isComplete: Bool, takeover: UInt64? = nil, end: Interval.End? = nil,
         oldest: UInt64 = 0
     ) -> FeedSource {
         var batch = JournalBatchMessage(
@@ -153,7 +153,7 @@ struct WitnessRuleTests {
             end: end)
         var source = FeedSource(NodeID(high: number, low: 1))
         source.begin(
-            batch, clock: HybridTimestamp(rawValue: 0), isStart: isWitness, hasLapsed: false)
+            batch, clock: HybridTimestamp(rawValue: 0), isStart: isComplete, hasLapsed: false)
         source.end(batch)
         source.report = JournalProbeReply(head: batch.reached, coverageVersion: instant(1))
         source.evidence = source.report
@@ -161,45 +161,45 @@ struct WitnessRuleTests {
     }
 
     private func admits(_ source: FeedSource, by others: FeedSource...) -> Bool {
-        WitnessRule(sources: others + [source]).admits(source, for: partition, intersection: 2)
+        CompletenessRule(sources: others + [source]).admits(source, for: partition, intersection: 2)
     }
 
     @Test("a restarted journal needs a member of every quorum, after the writes in flight")
     func quorum() {
-        var (first, second) = (source(1, isWitness: true), source(2, isWitness: true))
-        var restarted = source(3, isWitness: false)
+        var (first, second) = (source(1, isComplete: true), source(2, isComplete: true))
+        var restarted = source(3, isComplete: false)
         #expect(!admits(restarted, by: first, second))
         restarted.evidence?.settled.insert(partition)
         #expect(admits(restarted, by: first, second))
-        #expect(!admits(restarted, by: first, source(2, isWitness: false)))
+        #expect(!admits(restarted, by: first, source(2, isComplete: false)))
         second.report?.head.offset = 11
         #expect(!admits(restarted, by: first, second))
         first.report?.coverageVersion = instant(2)
-        #expect(!admits(restarted, by: first, source(2, isWitness: true)))
+        #expect(!admits(restarted, by: first, source(2, isComplete: true)))
     }
 
-    @Test("one witness is enough if it has had the same records")
+    @Test("one complete journal is enough if it has had the same records")
     func match() {
-        var (witness, restarted) = (source(1, isWitness: true), source(3, isWitness: false))
-        restarted.evidence?.matches[witness.node] = PartitionSet([partition])
-        #expect(admits(restarted, by: witness))
-        #expect(!admits(restarted, by: source(1, isWitness: false), source(2, isWitness: true)))
+        var (complete, restarted) = (source(1, isComplete: true), source(3, isComplete: false))
+        restarted.evidence?.matches[complete.node] = PartitionSet([partition])
+        #expect(admits(restarted, by: complete))
+        #expect(!admits(restarted, by: source(1, isComplete: false), source(2, isComplete: true)))
         var copiedSince = restarted
         copiedSince.evidence?.coverageVersion = .start
-        #expect(!admits(copiedSince, by: witness))
-        witness.report = nil
-        #expect(!admits(restarted, by: witness))
+        #expect(!admits(copiedSince, by: complete))
+        complete.report = nil
+        #expect(!admits(restarted, by: complete))
     }
 
     @Test("the new owner of a move continues the old one, which must be read to its end")
     func move() {
-        let old = source(1, isWitness: true, end: .init(epoch: 5, offset: 10))
-        let new = source(2, isWitness: false, takeover: 5)
+        let old = source(1, isComplete: true, end: .init(epoch: 5, offset: 10))
+        let new = source(2, isComplete: false, takeover: 5)
         #expect(admits(new, by: old))
-        #expect(!admits(new, by: source(1, isWitness: true, end: .init(epoch: 5, offset: 11))))
+        #expect(!admits(new, by: source(1, isComplete: true, end: .init(epoch: 5, offset: 11))))
         // A third owner came between them, or the new one has restarted or was trimmed.
-        #expect(!admits(source(2, isWitness: false, takeover: 7), by: old))
-        #expect(!admits(source(2, isWitness: false), by: old))
-        #expect(!admits(source(2, isWitness: false, takeover: 5, oldest: 1), by: old))
+        #expect(!admits(source(2, isComplete: false, takeover: 7), by: old))
+        #expect(!admits(source(2, isComplete: false), by: old))
+        #expect(!admits(source(2, isComplete: false, takeover: 5, oldest: 1), by: old))
     }
 }

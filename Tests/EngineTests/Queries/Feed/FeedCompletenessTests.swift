@@ -8,7 +8,7 @@ import Testing
 @testable import NodeTestSupport
 
 @Suite("Gaps depend on no clock, and on no assumed repair (rule F4)", .long)
-struct FeedWitnessTests {
+struct FeedCompletenessTests {
     @Test(
         "a restart of all nodes is one gap, wherever the clocks have moved",
         arguments: [-10, 0, 10], [false, true])
@@ -41,8 +41,9 @@ struct FeedWitnessTests {
     }
 
     @Test(
-        "a change that the last witness lacks is delivered or is a gap", arguments: [false, true])
-    func lastWitness(isRepaired: Bool) {
+        "a change that the last complete journal lacks is delivered or is a gap",
+        arguments: [false, true])
+    func lastCompleteJournal(isRepaired: Bool) {
         let feed = FeedCluster { $0.repair.gracePeriod = .seconds(isRepaired ? 1 : 60) }
         let cursor = feed.close(feed.open())
         feed.store("a", "v", feed.nextVersion, on: [1, 2])
@@ -55,7 +56,7 @@ struct FeedWitnessTests {
         #expect(reader.lines == [isRepaired ? "set a" : "gap lost"])
     }
 
-    @Test("a reader that stops when it has caught up gains witnesses, also without equal records")
+    @Test("journals become complete before a reader stops as caught up, also without equal records")
     func shortRuns() throws {
         let feed = FeedCluster {
             ($0.repair.gracePeriod, $0.timeouts.operation) = (.seconds(60), .milliseconds(500))

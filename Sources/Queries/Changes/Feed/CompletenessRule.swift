@@ -1,12 +1,12 @@
 import GrepvineDistCore
 
-/// Decides when a journal becomes a witness of a partition (rule F4, docs/design/change-feed.md).
+/// Decides when a journal becomes complete for a partition (rule F4, docs/design/change-feed.md).
 ///
-/// A *witness* has left out no change that the reader lacks. The journals in which a reader starts
-/// are witnesses until they have a hole. Any other journal becomes one when the reader has received
-/// from witnesses what that node may have stored unseen. The order of events on different nodes
-/// comes from probes and epochs, never from their clocks.
-struct WitnessRule {
+/// A *complete* journal has left out no change that the reader lacks. The journals in which a
+/// reader starts are complete until they have a hole. Any other journal becomes complete when the
+/// reader has received from complete ones what that node may have stored unseen. The order of
+/// events on different nodes comes from probes and epochs, never from their clocks.
+struct CompletenessRule {
     let sources: [FeedSource]
 
     /// - Parameter intersection: The number of owners that include a member of every quorum.
@@ -24,13 +24,13 @@ struct WitnessRule {
         }
         let takeover = interval.floor > progress.enteredAt ? interval.takeover : nil
         var (current, former) = (0, 0)
-        for witness in sources {
-            guard let witnessed = witness.witnessedInterval(of: partition),
-                witnessed.end.map(witness.hasPassed) ?? witness.hasPassedProbe
+        for other in sources {
+            guard let complete = other.completeInterval(of: partition),
+                complete.end.map(other.hasPassed) ?? other.hasPassedProbe
             else { continue }
-            // The witness has had every record that the node held after its hole.
-            if evidence?.matches[witness.node]?.contains(partition) == true { return true }
-            if let end = witnessed.end {
+            // The other node has had every record that the node held after its hole.
+            if evidence?.matches[other.node]?.contains(partition) == true { return true }
+            if let end = complete.end {
                 // No owner gives up a partition before its latest new owner has taken over.
                 if let takeover, end.epoch >= takeover.epoch { former += 1 }
             } else if evidence != nil {
