@@ -219,7 +219,6 @@ package struct AtomicCommandCoordinator {
         guard context.now.instant < pending.queued.deadline else {
             return proposer.sendReply(pending.queued.requester, .failure(.queueTimeout), context)
         }
-        if pending.state != .rejected { context.metrics.outcomesRecovered += 1 }
         execute(pending.queued, on: pending.key, minWindow: minWindow, context, replica)
     }
 
@@ -391,7 +390,6 @@ package struct AtomicCommandCoordinator {
         if holders >= topology.repliesNeeded(at: pending.queued.command.level, for: partition),
             let response = query.found?.response.withRawSpan(CompactReply.response(decoding:))
         {
-            context.metrics.outcomesRecovered += 1
             return finish(query.requestID, response, context)
         }
         // A proposer stores the record only after another owner has, unless it is the only one.

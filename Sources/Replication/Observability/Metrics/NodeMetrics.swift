@@ -63,8 +63,6 @@ package struct NodeMetrics: Sendable {
     package var atomicCommandRetries: UInt64 = 0
     /// One-phase rounds that no other owner accepted, and whose commands ran again.
     package var onePhaseConflicts: UInt64 = 0
-    /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
-    package var outcomesRecovered: UInt64 = 0
     /// Forwarded commands that were sent again, because their proposer had no ballot left for them.
     package var lateCommands: UInt64 = 0
     /// Rewrites that a blocked write has asked for.

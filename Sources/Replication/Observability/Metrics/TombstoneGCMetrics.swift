@@ -1,7 +1,5 @@
 /// Tombstone GC counters since the node started.
 package struct TombstoneGCMetrics: Sendable {
-    /// Rounds coordinated by this node that were abandoned.
-    package var abandonedRounds: UInt64 = 0
     /// Partitions whose old records this node dropped and copied again, because the other owners
     /// had purged tombstones without it.
     package var partitionResets: UInt64 = 0

@@ -410,10 +410,7 @@ extension TombstoneGC {
     /// Abandons a round. Horizons that were already raised stay raised, which is safe; the next
     /// round raises them further.
     mutating func abandon(_ partition: Partition, _ context: NodeContext) {
-        let round =
-            rounds.removeValue(forKey: partition) ?? agreedRounds.removeValue(forKey: partition)
-        guard round != nil else { return }
-        context.metrics.tombstoneGC.abandonedRounds += 1
+        _ = rounds.removeValue(forKey: partition) ?? agreedRounds.removeValue(forKey: partition)
     }
 }
 

@@ -36,7 +36,6 @@ struct TombstoneGCTests {
         #expect(metric("tombstones") == "0")
         #expect(metric("tombstone_gc_lag_seconds") == "0")
         #expect(test.node.replica.horizons[Partition(of: "k7")].stable.rawValue > 0)
-        #expect(test.metrics.tombstoneGC.abandonedRounds == 0)
         #expect(try client.value("GET k7") == .null)
         #expect(try client.value("GET k70").text == "v")
         #expect(try client.value("DBSIZE") == .integer(60))

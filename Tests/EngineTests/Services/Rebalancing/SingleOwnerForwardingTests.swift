@@ -21,7 +21,6 @@ struct SingleOwnerForwardingTests {
         forwarder.node.handle(.linkDown(cluster.nodes[1].node.id), at: forwarder.now)
         forwarder.advance(.milliseconds(300))
         #expect(cluster.client.proceed().contains("is not responding"))
-        #expect(forwarder.metrics.outcomesRecovered == 0)
     }
 
     @Test("the only owner applies a command from a later epoch once (C6)")
@@ -34,7 +33,6 @@ struct SingleOwnerForwardingTests {
         forwarder.advance(.milliseconds(300))
         #expect(cluster.client.proceed().contains("may have been applied"))
         #expect(cluster.value(of: "visits", at: 1) == "1")
-        #expect(forwarder.metrics.outcomesRecovered == 0)
     }
 
     @Test("a proposer that becomes the only owner during a round applies the command once (C6)")
