@@ -51,10 +51,7 @@ package struct OwnerTable: Hashable, Sendable {
 }
 
 extension OwnerTable: WireValue {
-    package func write(to body: inout ByteWriter) {
-        indexes.write(to: &body)
-        lengths.write(to: &body)
-    }
+    package func write(to body: inout ByteWriter) { body.write(fields: indexes, lengths) }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         let indexes = try body.read([UInt16].self)

@@ -84,15 +84,8 @@ package struct ClusterSettings: Hashable, Sendable {
 // The encodings of these types in a topology, which also determine its digest. Every move
 // sends a topology, so the moves are encoded without a `WireLayout`, by specialised code.
 
-extension PartitionMove: WireValue {
-    package func write(to body: inout ByteWriter) {
-        source.write(to: &body)
-        destination.write(to: &body)
-    }
-
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try Self(source: body.read(), destination: body.read())
-    }
+extension PartitionMove: WireStruct {
+    package static let layout = WireLayout(Self.init, \.source, \.destination)
 }
 
 extension RebalancePlan: WireStruct {
@@ -103,11 +96,7 @@ extension RebalancePlan: WireStruct {
 
 extension RebalanceState: WireValue {
     package func write(to body: inout ByteWriter) {
-        moves.write(to: &body)
-        changedAt.write(to: &body)
-        staleOwners.write(to: &body)
-        resets.write(to: &body)
-        plan.write(to: &body)
+        body.write(fields: moves, changedAt, staleOwners, resets, plan)
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {

@@ -42,10 +42,7 @@ enum MetadataRecord: Hashable {
         case .promise(let ballot, let key, let transaction):
             bytes.write((transaction == nil ? 2 : 3) as UInt8)
             bytes.write(ballot)
-            if let transaction {
-                bytes.write(transaction.packed)
-                bytes.write(transaction.ballot)
-            }
+            if let transaction { bytes.write(fields: transaction.packed, transaction.ballot) }
             bytes.write(raw: key.bytes)
         case .released(let ballot, let key), .fulfilled(let ballot, let key):
             if case .released = self { bytes.write(11 as UInt8) } else { bytes.write(12 as UInt8) }
