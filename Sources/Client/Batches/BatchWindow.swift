@@ -99,24 +99,16 @@ struct BatchWindow<Output: Sendable>: Sendable {
         let call = try await client.submitOnceStarted(
             item.request.request, to: .owner(Partition(of: item.key)), remaining)
         inFlight.append((item, call))
-        bytesInFlight += Self.valueSize(of: item)
+        bytesInFlight += item.request.request.valueBytes
     }
 
     private mutating func receive(_ item: Item, _ call: PendingCall) async throws {
-        bytesInFlight -= Self.valueSize(of: item)
+        bytesInFlight -= item.request.request.valueBytes
         let response = try await client.awaitReply(to: call).response()
         outcomes.append((item.key, .success(try item.request.output(in: response))))
         size = min(size + 1, maxCalls)
         succeededAt = SystemClock.instant()
         if restartsTimeout { deadline = succeededAt + timeout }
-    }
-
-    private static func valueSize(of item: Item) -> Int {
-        switch item.request.request {
-        case .set(_, let value, _, _, _, _): value.count
-        case .atomic(_, let command): command.size
-        default: 0
-        }
     }
 }
 

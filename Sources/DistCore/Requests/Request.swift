@@ -76,6 +76,15 @@ package enum Request: Hashable, Sendable {
     /// Reads or writes a system record. Only code inside a node sends this; it has no encoding.
     indirect case systemRecord(SystemRecordRequest)
 
+    /// The size in bytes of the value or command that the request writes to a key.
+    package var valueBytes: Int {
+        switch self {
+        case .set(_, let value, _, _, _, _): value.count
+        case .atomic(_, let command): command.size
+        default: 0
+        }
+    }
+
     /// Whether the request is safe to retry after a lost response. The requests that name a stream
     /// are valid only on the connection that opened it.
     package var isRead: Bool {

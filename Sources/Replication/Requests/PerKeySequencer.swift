@@ -203,14 +203,6 @@ extension Request {
         default: false
         }
     }
-
-    fileprivate var valueBytes: Int {
-        switch self {
-        case .set(_, let value, _, _, _, _): value.count
-        case .atomic(_, let command): command.size
-        default: 0
-        }
-    }
 }
 
 extension Response {
