@@ -89,14 +89,3 @@ package struct LogWriter: Sendable {
         _ = line.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
     }
 }
-
-extension LogEvent {
-    /// Creates an event whose last field is a hint for the operator, if there is one.
-    init(
-        _ level: GrepvineLogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue>,
-        hint: String?
-    ) {
-        self.init(level, name, fields)
-        if let hint { self.fields += LogEvent(level, name, ["hint": .text(hint)]).fields }
-    }
-}

@@ -14,13 +14,15 @@ package struct LogEvent: Hashable, Sendable {
     /// The event's fields, in output order.
     package var fields: [Field]
 
+    /// - Parameter hint: Advice for the operator, which becomes the last field.
     package init(
         _ level: GrepvineLogEvent.Level, _ name: String,
-        _ fields: KeyValuePairs<String, LogValue> = [:]
+        _ fields: KeyValuePairs<String, LogValue> = [:], hint: String? = nil
     ) {
         self.level = level
         self.name = name
         self.fields = fields.map { Field(name: $0.key, value: $0.value) }
+        add("hint", hint.map(LogValue.text))
     }
 
     /// Appends a field, unless its value is nil.
