@@ -18,9 +18,7 @@
     /// Parses `ONE`, `LOCAL_QUORUM`, `QUORUM` or `ALL`, ignoring case. Returns nil for any other
     /// text.
     package init?(_ text: some StringProtocol) {
-        guard let level = Self.allCases.first(where: { $0.rawValue == text.uppercased() })
-        else { return nil }
-        self = level
+        self.init(rawValue: text.uppercased())
     }
 
     /// Returns the number of replies that this level requires from n replicas: 1 for `one` (0 if n

@@ -26,9 +26,7 @@ struct CommandQueues {
     mutating func append(
         _ command: QueuedCommand, on key: GrepvineKey, _ store: borrowing RecordStore
     ) {
-        append(command, on: key) {
-            key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
-        }
+        append(command, on: key) { store.hash(of: key) }
     }
 
     /// Adds a command to the queue that has taken the place of a detached one.

@@ -259,8 +259,7 @@ extension NodeContext {
                     address: peer.address, timeout: timeouts.operation)
             }
         }
-        defer { currentSpan = span }
-        return currentSpan
+        return exchange(&currentSpan, with: span)
     }
 }
 

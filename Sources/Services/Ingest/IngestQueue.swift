@@ -40,11 +40,10 @@ package struct IngestQueue {
     ///
     /// - Parameter tag: Eight bytes that take the place of the node's identity.
     package mutating func nextKeyStem(tag: [UInt8]? = nil, _ context: NodeContext) -> [UInt8] {
-        func bytes(of word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.bigEndian) { Array($0) } }
         let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
         lastStemTime = max(lastStemTime + 1, now | UInt64(context.now.wallFraction))
-        let tag = tag ?? bytes(of: NodeContext.origin(context.id, context.bootEpoch))
-        return Array("\(bytes(of: lastStemTime).hexadecimal)-\(tag.hexadecimal)-".utf8)
+        let tag = tag?.hexadecimal ?? NodeContext.origin(context.id, context.bootEpoch).hexadecimal
+        return Array("\(lastStemTime.hexadecimal)-\(tag)-".utf8)
     }
 
     /// Counts an HTTP request towards `--ingest-rate`. Returns a failure if it exceeds the rate.
@@ -119,9 +118,8 @@ package struct IngestQueue {
         guard context.requireClusterTime(id) else { return false }
         guard bytes < context.limits.maxPendingBytes / 2 else {
             let cause = "\(bytes) bytes of documents are waiting to be written; retry later"
-            context.reply(
-                .failure(GrepvineError(.overloaded, cause: cause, outcome: .notApplied)), to: id)
-            return false
+            return context.reject(
+                id, GrepvineError(.overloaded, cause: cause, outcome: .notApplied))
         }
         let timeout = min(deadline ?? Self.timeout, Self.timeout)
         let isFirst = current == nil

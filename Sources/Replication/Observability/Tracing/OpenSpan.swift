@@ -42,8 +42,7 @@ package final class OpenSpan {
 
     /// The trace ID as 32 hexadecimal digits.
     package var traceID: String {
-        let words = [record.context.traceHigh, record.context.traceLow]
-        return words.flatMap { withUnsafeBytes(of: $0.bigEndian) { Array($0) } }.hexadecimal
+        record.context.traceHigh.hexadecimal + record.context.traceLow.hexadecimal
     }
 
     /// The span to which further work belongs: the nearest one that is open, or else the root.

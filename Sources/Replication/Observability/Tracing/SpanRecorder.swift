@@ -119,10 +119,7 @@ package final class SpanRecorder {
         if table[id]?.isEmpty == true { table[id] = nil }
     }
 
-    package func takeFinished() -> [SpanRecord] {
-        defer { finished = [] }
-        return finished
-    }
+    package func takeFinished() -> [SpanRecord] { exchange(&finished, with: []) }
 }
 
 /// Lookups. Each is one test while its table is empty.

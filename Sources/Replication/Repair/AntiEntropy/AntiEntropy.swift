@@ -1223,9 +1223,7 @@ extension AntiEntropy {
     private func sharedPartitions(_ context: NodeContext) -> [Partition] {
         guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return [] }
         // Anti-entropy leaves out the destination of a move, which catches up by itself (rule M3).
-        return topology.partitions(ownedBy: context.id).filter {
-            topology.move(of: $0)?.destination != context.id
-        }
+        return topology.partitions(ownedBy: context.id).filter(context.isEstablishedOwner)
     }
 
     private static func oldest(_ ages: [Duration?]) -> Duration? {
