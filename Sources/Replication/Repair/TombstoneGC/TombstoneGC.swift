@@ -233,7 +233,7 @@ extension TombstoneGC {
     ) {
         guard var round = rounds[partition], replica.state(of: partition, context).countsForQuorum
         else {
-            return abandon(partition, context)
+            return abandon(partition)
         }
         let others = round.participants.filter { $0 != context.id }
         round.digest = replica.joinPurgeRound(for: partition, upTo: round.limit)
@@ -305,7 +305,7 @@ extension TombstoneGC {
             rounds[partition] = round
             advanceRound(partition, context, replica)
         } else {
-            abandon(partition, context)
+            abandon(partition)
             // The peer is recovering. It will adopt the round's result when it copies the
             // partition.
             let remaining = round.participants.filter { $0 != peer }
@@ -371,7 +371,7 @@ extension TombstoneGC {
             guard let round = rounds[partition], !round.isAwaitingAcks, round.retriesLeft > 0,
                 round.participants.allSatisfy({ context.isReachable($0) })
             else {
-                abandon(partition, context)
+                abandon(partition)
                 continue
             }
             rounds[partition]?.retriesLeft -= 1
@@ -400,7 +400,7 @@ extension TombstoneGC {
     package mutating func reroute(
         _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for partition in changed.elements { abandon(partition, context) }
+        for partition in changed.elements { abandon(partition) }
         for node in unreachableSince.keys where context.topology?.member(node) == nil {
             unreachableSince[node] = nil
             excluded.remove(node)
@@ -409,7 +409,7 @@ extension TombstoneGC {
 
     /// Abandons a round. Horizons that were already raised stay raised, which is safe; the next
     /// round raises them further.
-    mutating func abandon(_ partition: Partition, _ context: NodeContext) {
+    mutating func abandon(_ partition: Partition) {
         _ = rounds.removeValue(forKey: partition) ?? agreedRounds.removeValue(forKey: partition)
     }
 }
@@ -551,7 +551,7 @@ extension TombstoneGC {
             } else if (round.deadline <= context.now.instant && round.unsynced != [context.id])
                 || !round.unsynced.allSatisfy({ context.isReachable($0) })
             {
-                abandon(partition, context)
+                abandon(partition)
             }
         }
     }
