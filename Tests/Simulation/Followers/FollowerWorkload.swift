@@ -305,8 +305,8 @@ extension FollowerWorkload {
         let lacking = follower.machinesWithoutHistory.union(follower.unprovenMachines)
             .union(reset.map(\.index))
         // A journal covers only the last time that its node has owned a partition, and a last
-        // complete journal cannot hand a partition over alone. Both can happen if an abort or a leave
-        // interrupts a plan.
+        // complete journal cannot hand a partition over alone. Both can happen if an abort or a
+        // leave interrupts a plan.
         let causes = [simulator.plan.topologyScript?.mayReturnPartitions == true, !lacking.isEmpty]
         let steps = simulator.plan.topologyScript?.steps ?? []
         let maxCauses = steps.contains { $0.abortPercent != nil || $0 == .replace } ? 2 : 1

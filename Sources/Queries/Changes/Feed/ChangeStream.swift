@@ -616,7 +616,7 @@ extension ChangeStream {
             }
     }
 
-    /// Returns the partitions whose complete journals among the sources have all been read to the end.
+    /// Returns the partitions whose complete journals among the sources are all read to the end.
     private static func incomplete(in sources: [FeedSource]) -> [Partition] {
         Partition.all.filter { partition in
             !sources.contains { source in
