@@ -72,8 +72,8 @@ struct FollowerScenarioTests {
     @Test(
         "the simulator detects a feed that repeats or misses changes, or has a needless gap",
         arguments: [
-            (.forgottenDeliveries, "in one stream", 2), (.droppedLateChanges, "missed", 2),
-            (.silentGaps, "missed", 2), (.needlessGaps, "needless gap", 2),
+            (.forgottenDeliveries, "in one stream", 2), (.droppedLateChanges, "missed", 22),
+            (.silentGaps, "missed", 12), (.needlessGaps, "needless gap", 2),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64

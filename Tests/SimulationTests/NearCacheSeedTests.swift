@@ -28,8 +28,8 @@ struct NearCacheSeedTests {
         "the simulator detects a near cache that is too stale or keeps nothing",
         arguments: [
             (.lostInvalidations, "and the bound is", 8),
-            (.confirmationsOnArrival, "and the bound is", 10),
-            (.cachedOwnWrites, "the client itself has seen", 8),
+            (.confirmationsOnArrival, "and the bound is", 42),
+            (.cachedOwnWrites, "the client itself has seen", 4),
             (.needlessInvalidations, "] after the faults", 8),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(

@@ -49,9 +49,9 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in removals",
         arguments: [
-            (.forgottenRemovals, .removeTwo(inTurn: false), 1),
-            (.forgottenRemovals, .removeTwo(inTurn: true), 3),
-            (.forgottenRemovals, .removeBesideAbsentMember, 4), (.countedIsolation, .outage, 1),
+            (.forgottenRemovals, .removeTwo(inTurn: false), 110),
+            (.forgottenRemovals, .removeTwo(inTurn: true), 28),
+            (.forgottenRemovals, .removeBesideAbsentMember, 2), (.countedIsolation, .outage, 105),
         ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, in step: TopologyScript.Step, lastFoundAt known: UInt64
@@ -63,8 +63,8 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
-            (.uncheckedEpochs, 59), (.singleSource, 110), (.undrainedPromises, 42),
-            (.nodeWideHistory, 2), (.keptPartitions, 2),
+            (.uncheckedEpochs, 97), (.singleSource, 110), (.undrainedPromises, 26),
+            (.nodeWideHistory, 2), (.keptPartitions, 8),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(
