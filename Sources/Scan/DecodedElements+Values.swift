@@ -33,6 +33,9 @@ extension DecodedElements {
 }
 
 extension RecordView {
+    /// Whether the value is encoded lines of a collection: a small collection, a root or a chunk.
+    var holdsElements: Bool { contentType.isCollection || contentType == .chunk }
+
     /// Probes the value for the forms that a search has to consider.
     var valueForms: ValueForms {
         if contentType == .chunkByName { return .plain }

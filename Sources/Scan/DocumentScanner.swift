@@ -41,7 +41,9 @@ struct DocumentScanner {
     /// Whether the pattern is matched against the values.
     private let usesScreen: Bool
     private var times: RecordTimeReader?
-    private var collections = CollectionCandidates()
+    /// The keys of the chunks that may match, including chunks that no root names. They are not
+    /// decoded here; each collection is searched when its hit is built.
+    private var candidateChunks: Set<GrepvineKey> = []
     private var locator: RecordLocator
     /// Shared by the copies of a forked search, which take turns on one thread.
     private var serialized = SerializedValue()
@@ -152,7 +154,7 @@ struct DocumentScanner {
     mutating func moveResults(to scanner: inout DocumentScanner) {
         scanner.work += exchange(&work, with: SearchStats())
         scanner.savedBytes += exchange(&savedBytes, with: 0)
-        scanner.collections.formUnion(exchange(&collections, with: CollectionCandidates()))
+        scanner.candidateChunks.formUnion(exchange(&candidateChunks, with: []))
         if let corruptSegment { scanner.corruptScannedSegment = corruptSegment }
         counter.table.forEachName(isSorted: false) { scanner.counter.table.add(name: $0, $1) }
         counter.table.removeAll()
@@ -519,7 +521,7 @@ struct DocumentScanner {
             return MatchedDocument(record: record, lineCount: 1)
         }
         if countsChunksWhenSearched { work.scannedBytes -= UInt64(value.count - offset) }
-        collections.add(chunk: record)
+        candidateChunks.insert(GrepvineKey(Array(record.key)))
         return nil
     }
 
@@ -536,9 +538,10 @@ struct DocumentScanner {
     /// after every chunk has been inspected.
     mutating func takeRoots() -> [MatchedDocument] {
         seeksChunks = false
-        return collections.takeRoots(in: scope, &locator).compactMap {
-            place(MatchedDocument(record: $0, lineCount: 1))
-        }
+        let keys = Set(
+            candidateChunks.lazy.compactMap { InternalKey.parseChunk($0.bytes)?.collection })
+        let roots = keys.sorted().compactMap { locator.find($0) }.filter(scope.contains)
+        return roots.compactMap { place(MatchedDocument(record: $0, lineCount: 1)) }
     }
 
     /// Returns the record at a location, or nil if the snapshot has no intact one there.
@@ -567,7 +570,7 @@ struct DocumentScanner {
         var search = CollectionSearch(
             reader, task.query, at: task.time, after: task.position(for: record))
         let isHit = search.run(
-            &matcher, &locator, candidates: wasScanned ? collections.chunks : nil, into: &hits
+            &matcher, &locator, candidates: wasScanned ? candidateChunks : nil, into: &hits
         ) { counter.add(document: $0) }
         // Elements without a hit must not be sent with the next document.
         if !isHit, task.query.consistency == .quorum { counter.table.removeAll() }

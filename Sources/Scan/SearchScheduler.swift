@@ -39,8 +39,8 @@ package struct SearchScheduler {
         /// The first batch, which every subscriber receives. Nil until it is ready.
         var firstReport: SearchResultBatch?
         var workTime = Duration.zero
-        /// The ID of an identical scan of an older snapshot that must produce its first hits before
-        /// this one starts.
+        /// The ID of an identical scan of an older snapshot. This one starts only when that has
+        /// produced its first hits or has ended.
         let predecessor: UInt64?
     }
 
@@ -95,11 +95,8 @@ package struct SearchScheduler {
             lastReportTime: now, batchLimit: BatchLimit(maximum: task.maxBatchDocuments))
         if !join(subscriber.scan, task) {
             lastScanID += 1
-            let predecessor = scans[subscriber.scan].flatMap {
-                $0.firstReport == nil ? subscriber.scan : nil
-            }
             scans[lastScanID] = SharedScan(
-                task: task, subscribers: [task.id], predecessor: predecessor)
+                task: task, subscribers: [task.id], predecessor: latestScans[key])
             latestScans[key] = lastScanID
             (subscriber.scan, subscriber.isShared) = (lastScanID, false)
         }
@@ -134,9 +131,8 @@ package struct SearchScheduler {
     /// the scan.
     package mutating func cancel(_ id: UInt64) -> SearchResultBatch? {
         guard let subscriber = subscribers[id] else { return nil }
-        var report = SearchResultBatch(id: id, state: .complete)
-        report.isCancelled = true
-        report.isShared = subscriber.isShared
+        var report = SearchResultBatch(
+            id: id, state: .complete, isShared: subscriber.isShared, isCancelled: true)
         let isScanNeeded = scans[subscriber.scan]?.subscribers.count != 1
         if subscriber.isForked || !isScanNeeded { report.work = work(of: id) }
         remove(id)
@@ -255,7 +251,7 @@ extension SearchScheduler {
         let deadlines = scan.subscribers.map { ($0, subscribers[$0]!.deadline) }
         let sliceEnd = deadlines.map { $0.1 }.filter { $0 > start }.reduce(
             start + Self.timeSlice, min)
-        var report = search.report(
+        let report = search.report(
             shouldStop: {
                 let now = clock()
                 return deadlines.allSatisfy { $0.1 <= now || isCancelled($0.0) }
@@ -266,7 +262,6 @@ extension SearchScheduler {
         guard !report.hits.isEmpty || report.state.isFinal || report.neededBytes > 0 else {
             return waiting(for: scanID).map { progressReport(for: $0) }
         }
-        report.work.nanoseconds = 0
         scans[scanID]?.firstReport = report
         return waiting(for: scanID).map { fork($0) }
     }
@@ -330,8 +325,6 @@ extension SearchScheduler {
 
     /// Ends a search that may still share a scan, and returns its final report.
     private mutating func finish(_ id: UInt64, _ state: SearchState) -> SearchResultBatch {
-        var report = SearchResultBatch(id: id, state: state)
-        report.work = work(of: id)
-        return deliver(report, to: id)
+        deliver(SearchResultBatch(id: id, state: state, work: work(of: id)), to: id)
     }
 }

@@ -45,7 +45,7 @@ final class SearchScope {
         positions = [task.position, task.after].compactMap { $0 }
         (knowsRanks, coversWitnesses) = (!task.query.sortsByField, !task.query.needsHolders)
         admitsWholePrefix = positions.isEmpty && selector.admitsWholePrefix
-        isUnfiltered = positions.isEmpty && selector.admitsAllDocuments
+        isUnfiltered = admitsWholePrefix && task.query.keyPrefix.isEmpty
     }
 
     /// Returns whether a record is an unexpired value in a requested partition that passes the

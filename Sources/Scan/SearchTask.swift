@@ -38,6 +38,7 @@ package struct SearchTask: Sendable {
     /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
     /// retraction.
     package var newerVersions: [NewerVersion]?
+    package var maxBatchDocuments: Int
     /// The memory that the coordinator has reserved for one batch, in bytes; nil for no limit.
     package var allowance: Int?
     /// The matcher of `query`; nil if the search has to compile it.
@@ -65,8 +66,6 @@ package struct SearchTask: Sendable {
         self.maxBatchDocuments = maxBatchDocuments
     }
 
-    package var maxBatchDocuments = 256
-
     /// Returns whether this task may use the results of a scan that has begun for `other`. At
     /// QUORUM, those must not include values that have expired since (rule G5).
     func mayJoin(_ other: SearchTask) -> Bool {
@@ -92,14 +91,11 @@ package enum SearchState: UInt8, Sendable {
     case overloaded = 5
 
     package var isFinal: Bool { self != .inProgress }
-    package var isRejection: Bool { self == .unavailable || self == .overloaded }
 
-    /// The reason that this state makes a grep result incomplete, or nil if it does not.
-    package var reason: GrepSummary.IncompleteReason? {
+    /// The reason that the owner has rejected the search, or nil if it has not.
+    package var rejection: GrepSummary.IncompleteReason? {
         switch self {
-        case .inProgress, .complete: nil
-        case .timedOut: .deadline
-        case .byteLimitReached: .bytes
+        case .inProgress, .complete, .timedOut, .byteLimitReached: nil
         case .unavailable: .unreachable
         case .overloaded: .overloaded
         }
@@ -128,10 +124,8 @@ package struct SearchResultBatch: Sendable {
     /// Whether the search was cancelled. `work` then covers the time up to the cancellation.
     package var isCancelled = false
 
-    /// Returns the report for a search that this node cannot run.
-    package static func rejection(_ id: UInt64, _ state: SearchState = .overloaded)
-        -> SearchResultBatch
-    {
-        SearchResultBatch(id: id, state: state)
+    /// Returns the report for a search that this node has no capacity to run.
+    package static func rejection(_ id: UInt64) -> SearchResultBatch {
+        SearchResultBatch(id: id, state: .overloaded)
     }
 }

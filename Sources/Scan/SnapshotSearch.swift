@@ -65,9 +65,8 @@ package struct SnapshotSearch {
                 return report
             }
             // Reject the search, so that the coordinator retries it on another owner.
-            var rejection = SearchResultBatch.rejection(task.id, .unavailable)
-            rejection.corruptSegment = corruptSegment
-            return rejection
+            return SearchResultBatch(
+                id: task.id, state: .unavailable, corruptSegment: corruptSegment)
         }
     }
 
@@ -168,7 +167,7 @@ package struct SnapshotSearch {
             let count = batch.hits.count
             if let location = newer.location {
                 guard let record = scanner.record(at: location) else {
-                    return .rejection(task.id, .unavailable)
+                    return SearchResultBatch(id: task.id, state: .unavailable)
                 }
                 if scanner.scope.contains(record) {
                     scanner.work.scannedBytes += UInt64(record.originalSize)
@@ -193,7 +192,6 @@ package struct SnapshotSearch {
         scanner.isBudgetExhausted ? .byteLimitReached : .complete
     }
 
-    /// Statistics of the work done so far.
     var work: SearchStats {
         var work = scanner.work
         let total: Int = task.snapshot.reduce(scanner.savedBytes) { $0 + $1.tail }
@@ -278,9 +276,7 @@ package struct SnapshotSearch {
     }
 
     private func finalReport(_ state: SearchState, _ hits: HitList = []) -> SearchResultBatch {
-        var report = SearchResultBatch(id: task.id, hits: hits, state: state)
-        report.work = work
-        return report
+        SearchResultBatch(id: task.id, hits: hits, state: state, work: work)
     }
 
     /// Adds the hit of a matching document. Count-only queries reuse the line count from the scan.

@@ -41,9 +41,4 @@ struct BinaryDetectionCutoff {
             bufferStart = max(contextStart, visited.last { $0 <= lineEnd } ?? 0)
         }
     }
-
-    static func firstNUL(in bytes: UnsafeRawBufferPointer) -> Int? {
-        let index = unsafe bytes.first(of: 0, from: 0, to: bytes.count)
-        return index < bytes.count ? index : nil
-    }
 }

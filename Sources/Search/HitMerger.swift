@@ -7,8 +7,7 @@ package import GrepvineDistCore
 package struct HitMerger: Sendable {
     /// The buffered hits of one owner.
     private struct Source: Sendable {
-        /// The hits received from this source, in order. Those before `next` have been
-        /// consumed.
+        /// The hits received, in order. Those before `next` have been consumed.
         var hits = HitList()
         var next = 0
         var isFinished = false
@@ -38,8 +37,7 @@ package struct HitMerger: Sendable {
         isWaiting = count > 0
     }
 
-    /// Adds another stream of hits to merge, for a node that takes over part of the search from
-    /// another node.
+    /// Adds a source, for a node that takes over part of the search from another.
     package mutating func addSource() {
         sources.append(Source())
         isWaiting = true

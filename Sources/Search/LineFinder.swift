@@ -3,7 +3,6 @@ import GrepvineDistCore
 /// Finds the matching lines of a document with the cheapest strategy that the pattern allows: a
 /// prefilter alone, a prefilter whose candidates the automaton verifies, or the automaton alone.
 struct LineFinder: Sendable {
-    /// The search strategy chosen for a pattern.
     enum Strategy {
         case everyLine
         /// Every candidate is a match of the prefilter's length.
@@ -17,8 +16,6 @@ struct LineFinder: Sendable {
     /// The sequences from which `adapt` chooses those of the prefilter.
     private var choices: [ByteSequences] = []
     private var chosen = 0
-    /// Whether the only one of `choices` is equivalent to the pattern.
-    private var isExact = false
     private(set) lazy var serializedPrefilter = SerializedPrefilter(choices)
     private(set) var alphabet: MatchAlphabet?
     private let endsLinesWithCRLF: Bool
@@ -89,15 +86,10 @@ struct LineFinder: Sendable {
             .repetition(.scalars(.all), minCount: 1, maxCount: nil, isLazy: false))
     }
 
-    init(anyOf patterns: [RegexAST]) throws(PatternError) {
-        try self.init(
-            .alternation(patterns), endsLinesWithCRLF: false, endsLinesAtNUL: false,
-            hasFilter: false)
-    }
-
-    private init(_ syntax: RegexAST, endsLinesWithCRLF: Bool, endsLinesAtNUL: Bool, hasFilter: Bool)
-        throws(PatternError)
-    {
+    init(
+        _ syntax: RegexAST, endsLinesWithCRLF: Bool = false, endsLinesAtNUL: Bool = false,
+        hasFilter: Bool = false
+    ) throws(PatternError) {
         (self.endsLinesWithCRLF, self.hasFilter) = (endsLinesWithCRLF, hasFilter)
         self.endsLinesAtNUL = endsLinesAtNUL
         (minMatchLength, maxMatchLength) = (syntax.minMatchLength, syntax.maxMatchLength)
@@ -112,7 +104,7 @@ struct LineFinder: Sendable {
         } else if let sequences = required.equivalent {
             let prefilter = Prefilter(sequences, isExact: true)
             let hasOneLength = sequences.sequences.count == 1 && sequences.exceptions.isEmpty
-            (choices, isExact) = ([sequences], true)
+            choices = [sequences]
             strategy = hasOneLength ? .exact(prefilter) : .prefiltered(prefilter)
             if !hasOneLength { dfa = try LazyDFA(automaton) }
         } else {
@@ -125,7 +117,8 @@ struct LineFinder: Sendable {
     /// Chooses the prefilter, and the bytes that it probes, by how rare they are in `sample`.
     mutating func adapt(to sample: ByteSample) {
         guard let best = sample.rarest(of: choices) else { return }
-        let prefilter = Prefilter(choices[best], for: sample, isExact: isExact)
+        let prefilter = Prefilter(
+            choices[best], for: sample, isExact: self.prefilter?.isExact == true)
         chosen = best
         strategy = dfa == nil ? .exact(prefilter) : .prefiltered(prefilter)
         (candidateLines, prefilteredBytes) = (0, 0)
@@ -158,7 +151,7 @@ struct LineFinder: Sendable {
 
     /// See `LazyDFA.findFirstMatches`.
     mutating func findFirstMatches(
-        in bytes: UnsafeRawBufferPointer, _ texts: [Range<Int>], found: (Int, Int?) -> Void
+        in bytes: UnsafeRawBufferPointer, _ texts: [Range<Int>], found: (Int, FirstMatch) -> Void
     ) {
         unsafe dfa?.findFirstMatches(in: bytes, texts, &poller, found: found)
     }
@@ -425,7 +418,7 @@ struct LineFinder: Sendable {
 /// Searches of a whole text, in which a NUL byte ends a line if the query says so.
 extension LineFinder {
     mutating func hasMatchingLine(_ text: UnsafeRawBufferPointer) -> Bool {
-        guard endsLinesAtNUL, unsafe BinaryDetectionCutoff.firstNUL(in: text) != nil else {
+        guard endsLinesAtNUL, unsafe text.firstNUL != nil else {
             return unsafe count(in: text, upTo: 1) > 0
         }
         return unsafe text.map { $0 == 0 ? 10 : $0 }.withUnsafeBytes {

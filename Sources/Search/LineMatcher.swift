@@ -179,7 +179,7 @@ package struct LineMatcher: Sendable {
     mutating func hasMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let isHit = unsafe hasHit(bytes) != (query.output == .keysWithoutMatch)
         if query.binary == .text || (query.binary == .skip && !isHit) { return isHit }
-        guard unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil else { return isHit }
+        guard unsafe bytes.firstNUL != nil else { return isHit }
         return unsafe search(bytes) != nil
     }
 
@@ -189,9 +189,8 @@ package struct LineMatcher: Sendable {
         if case .everyLine = finder.strategy {
             return unsafe !query.options.inverted && !bytes.isEmpty
         }
-        guard query.options.inverted else { return unsafe finder.count(in: bytes, upTo: 1) > 0 }
-        var lines = HitLineIterator(isInverted: true)
-        return unsafe lines.next(in: bytes, &finder) != nil
+        var lines = HitLineIterator(isInverted: query.options.inverted)
+        return unsafe lines.count(in: bytes, upTo: 1, &finder) > 0
     }
 
     /// Searches a document and leaves its lines in `block`. Returns nil if it is not a hit.
@@ -202,7 +201,7 @@ package struct LineMatcher: Sendable {
         if query.binary == .skip, query.output != .keysWithoutMatch, unsafe !hasHit(bytes) {
             return nil
         }
-        switch unsafe query.binary == .text ? nil : BinaryDetectionCutoff.firstNUL(in: bytes) {
+        switch unsafe query.binary == .text ? nil : bytes.firstNUL {
         case nil: _ = unsafe find(in: bytes, &hit)
         case let offset? where query.binary == .skip:
             unsafe findUpToNUL(at: offset, in: bytes, &hit)
@@ -499,7 +498,7 @@ extension LineMatcher {
         var (syntaxes, matchers) = ([RegexAST](), [LineMatcher]())
         do throws(PatternError) {
             for query in queries { syntaxes.append(try PatternParser.syntax(of: query)) }
-            if queries.count > 1 { _ = try LineFinder(anyOf: syntaxes) }
+            if queries.count > 1 { _ = try LineFinder(.alternation(syntaxes)) }
             for query in queries { matchers.append(try LineMatcher(query)) }
         } catch {
             throw PatternError("in an AND or NOT pattern: \(error.message)", at: error.position)
@@ -599,9 +598,7 @@ extension LineMatcher {
     package mutating func findFirstMatches(
         in bytes: UnsafeRawBufferPointer, _ values: [Range<Int>], found: (Int, FirstMatch) -> Void
     ) {
-        unsafe finder.findFirstMatches(in: bytes, values) {
-            found($0, $1.map { .at($0) } ?? .absent)
-        }
+        unsafe finder.findFirstMatches(in: bytes, values, found: found)
     }
 
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
@@ -610,7 +607,7 @@ extension LineMatcher {
         in lines: UnsafeRawBufferPointer, upTo limit: Int, first: FirstMatch = .possible(0)
     ) -> Int {
         let count = unsafe finder.count(in: lines, upTo: limit, first: first)
-        return unsafe count == 0 && mayMatchAtNUL && hasNUL(lines) ? 1 : count
+        return unsafe count == 0 && mayMatchAtNUL && lines.firstNUL != nil ? 1 : count
     }
 
     /// Counts the lines of a text that do not match, up to `limit`.
@@ -655,17 +652,13 @@ extension LineMatcher {
     /// Whether a NUL byte can satisfy an assertion such as `^`, because it ends a line.
     private var mayMatchAtNUL: Bool { query.endsLinesAtNUL && !finder.hasNoAssertions }
 
-    private func hasNUL(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil
-    }
-
     /// Returns whether a document's hit needs only its count of matching lines: the query asks for
     /// counts or keys, has no JSON filter, and is not affected by a NUL byte in the document.
     package func needsOnlyLineCount(_ document: UnsafeRawBufferPointer) -> Bool {
         guard query.output == .lineCounts || query.output == .keys, jsonFilter.isEmpty else {
             return false
         }
-        return unsafe query.binary == .text || !hasNUL(document)
+        return unsafe query.binary == .text || document.firstNUL == nil
     }
 }
 

@@ -160,7 +160,7 @@ struct ScanTests {
         ] {
             text[offset] = 0
             text.withUnsafeBytes { bytes in
-                #expect(BinaryDetectionCutoff.firstNUL(in: bytes) == offset)
+                #expect(bytes.firstNUL == offset)
                 #expect(
                     BinaryDetectionCutoff(of: offset, in: bytes).searchedEnd == start, "\(offset)")
             }

@@ -75,7 +75,6 @@ package final class CoordinatedGrep {
     private(set) var isDone = false
 
     private static let batchBytes = 512 << 10
-    private let maxBatchDocuments: Int
     private let staleTimeout: Duration
     var batchLimit: BatchLimit
     /// When the client last received a batch.
@@ -84,8 +83,8 @@ package final class CoordinatedGrep {
     /// - Parameter staleTimeout: How long to wait for owners that are all stale (rule G4).
     init(
         id: GrepStreamID, query: GrepQuery, start: GrepPosition? = nil, session: UInt64,
-        deadline: GrepDeadline, staleTimeout: Duration, batchDocuments: Int, hashSeed: UInt64 = 0,
-        now: Instant
+        deadline: GrepDeadline, staleTimeout: Duration, batchLimit: BatchLimit,
+        hashSeed: UInt64 = 0, now: Instant
     ) {
         (self.id, self.query, self.start) = (id, query, start)
         let owners: PartitionFanOut.Coverage =
@@ -97,8 +96,7 @@ package final class CoordinatedGrep {
         counts = CountTable(seed: hashSeed)
         merger = HitMerger(sources: 0, order: query.order)
         (self.session, self.deadline, self.staleTimeout) = (session, deadline, staleTimeout)
-        maxBatchDocuments = batchDocuments
-        batchLimit = BatchLimit(maximum: batchDocuments)
+        self.batchLimit = batchLimit
         (startedAt, lastUse, lastReply) = (now, now, now)
     }
 
@@ -394,8 +392,8 @@ extension CoordinatedGrep {
         (query.limit, query.maxBytes, query.maxReplyBytes) = (nil, nil, nil)
         let grep = CoordinatedGrep(
             id: id, query: query, start: start, session: session, deadline: deadline,
-            staleTimeout: staleTimeout, batchDocuments: maxBatchDocuments, now: now)
-        (grep.batchLimit, grep.confirming, grep.parent) = (batchLimit, hits, self)
+            staleTimeout: staleTimeout, batchLimit: batchLimit, now: now)
+        (grep.confirming, grep.parent) = (hits, self)
         confirmation = grep
         return grep
     }

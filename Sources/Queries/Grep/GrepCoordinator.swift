@@ -87,7 +87,7 @@ extension GrepCoordinator {
         let stream = CoordinatedGrep(
             id: GrepStreamID(context.nextID()), query: query, start: start,
             session: request.session, deadline: end, staleTimeout: context.timeouts.retry * 2,
-            batchDocuments: 2 * context.limits.searchBatchSize,
+            batchLimit: BatchLimit(maximum: 2 * context.limits.searchBatchSize),
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         stream.compiled = compiled
@@ -358,14 +358,14 @@ extension GrepCoordinator {
         guard let (stream, index) = searches[id] else { return }
         let (share, source) = (stream.shares[index], stream.sources[index])
         guard share.owner == peer, share.state == .asked, source.isWaiting,
-            batch.state.isRejection || batch.number == source.batchesReceived
+            batch.state.rejection != nil || batch.number == source.batchesReceived
         else { return }
         hedging.recordReply(share.owner)
         if batch.state.isFinal {
             context.spans.call(CallID(.grep, id.number), to: share.owner)?.end(
                 batch.state.errorType)
         }
-        if let reason = batch.state.isRejection ? batch.state.reason : nil {
+        if let reason = batch.state.rejection {
             return fail(search: id, because: reason, context, replica)
         }
         if share.hedgeOf == nil, !batch.skipped.isEmpty {
@@ -887,12 +887,11 @@ extension GrepCoordinator {
             search.span?.set("grepvine.scanned_bytes", Int(clamping: report.work.scannedBytes))
             search.span?.end(report.state.errorType)
         }
-        var batch = GrepBatchMessage(
+        let batch = GrepBatchMessage(
             number: search.batchesSent, state: report.state, skipped: search.skipped,
-            work: report.work,
+            work: report.work, isTruncated: report.isTruncated,
+            isBudgetExhausted: report.isBudgetExhausted, neededBytes: report.neededBytes,
             hits: report.hits)
-        (batch.isTruncated, batch.neededBytes) = (report.isTruncated, report.neededBytes)
-        batch.isBudgetExhausted = report.isBudgetExhausted
         deliver(batch, of: search.request, to: search.peer, context)
     }
 
@@ -1041,10 +1040,7 @@ extension CoordinatedGrep {
 
     fileprivate func grantMissingBytes() {
         reservedBytes = collectedBytes
-        for index in sourcesToFetch {
-            let bytes = missingAllowance(of: index)
-            sources[index].allowance += bytes
-        }
+        for index in sourcesToFetch { sources[index].allowance += missingAllowance(of: index) }
     }
 
     /// A margin of an eighth saves the following hits of about the same size a round trip.

@@ -19,8 +19,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable
         /// The partitions that the receiver must be able to serve.
         var partitions: [Partition] {
             switch self {
-            case .count(let partitions), .page(_, _, _, _, let partitions): partitions.elements
-            case .totals(_, _, let partitions): partitions.elements
+            case .count(let set), .page(_, _, _, _, let set), .totals(_, _, let set): set.elements
             }
         }
 

@@ -47,18 +47,18 @@ final class ChangeMatchJob {
             progress += 1
             return
         }
-        var verdict = FollowedQuery.Verdict.hit
+        var isReadable = true
         if let encodings = failures[index] {
             task.withHeader(of: index) {
                 hits.append(
                     key: $0.key, version: $0.version, matchingLines: 0, encodings: encodings)
             }
         } else {
-            verdict = query.search(index, of: task, &matcher, into: &hits)
+            isReadable = query.search(index, of: task, &matcher, into: &hits)
         }
         defer { if !hits.isEmpty { hits.removeLast() } }
         if matcher.isStopped { return }
-        if verdict == .unreadable { return skipNext(.unreadable) }
+        if !isReadable { return skipNext(.unreadable) }
         if hits.bytes.count > ChangeMatchOutcome.maxHitBytes { return skipNext(.tooLarge) }
         progress += 1
         // A feed has no summary in which to count an untested value.

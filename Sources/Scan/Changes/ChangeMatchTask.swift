@@ -111,21 +111,18 @@ package struct ChangeMatchTask: Sendable {
             !record.contentType.isChunked,
             let original = store.original(of: record)
         {
-            copy(original.encoded)
+            copies.append(raw: original.encoded)
             document.isCopiedString = !record.holdsElements
             bytes += record.originalSize
         } else {
-            copy(UnsafeRawBufferPointer(start: record.start, count: record.valueStart))
+            copies.append(
+                raw: UnsafeRawBufferPointer(start: record.start, count: record.valueStart))
             document.location = locations.count
             locate(record, in: store)
         }
         documents.append(document)
         let start = document.offset + record.valueStart
         values.append(start..<start + (document.isCopiedString ? record.valueLength : 0))
-    }
-
-    private mutating func copy(_ bytes: UnsafeRawBufferPointer) {
-        bytes.withMemoryRebound(to: UInt8.self) { copies.append(contentsOf: $0) }
     }
 
     private mutating func locate(_ record: RecordView, in store: borrowing RecordStore) {

@@ -4,13 +4,6 @@ import GrepvineStorage
 
 /// A compiled query, shared by all followers that have registered it.
 final class FollowedQuery {
-    /// The result of searching one document.
-    enum Verdict: Equatable {
-        case noHit
-        case hit
-        case unreadable
-    }
-
     let query: GrepQuery
     /// The query's number in the matcher's `PatternSet`.
     let member: Int
@@ -67,14 +60,14 @@ final class FollowedQuery {
         idle?.trimBuffers()
     }
 
-    /// Searches a document and appends its hit. The verdict is meaningless if the matcher was
-    /// stopped.
+    /// Searches a document and appends its hit, if it has one. Returns false if the document cannot
+    /// be read. The result is meaningless if the matcher was stopped.
     func search(
         _ index: Int, of task: ChangeMatchTask, _ matcher: inout LineMatcher,
         into hits: inout HitList
-    ) -> Verdict {
+    ) -> Bool {
         task.withRecord(of: index) { record in
-            guard let record else { return .unreadable }
+            guard let record else { return false }
             if record.holdsElements, query.target != .keys {
                 return searchCollection(record, index, of: task, &matcher, into: &hits)
             }
@@ -82,23 +75,23 @@ final class FollowedQuery {
                 value: record.value, key: record.key, version: record.version, after: nil,
                 into: &hits)
             if isHit { matcher.projection?.apply(toLastOf: &hits, record.value) }
-            return isHit ? .hit : .noHit
+            return true
         }
     }
 
     private func searchCollection(
         _ record: RecordView, _ index: Int, of task: ChangeMatchTask,
         _ matcher: inout LineMatcher, into hits: inout HitList
-    ) -> Verdict {
+    ) -> Bool {
         if query.selectsEveryDocument {
             hits.append(key: record.key, version: record.version, matchingLines: 1)
-            return .hit
+            return true
         }
         let chunks = task.chunks(of: index)
         var locator = RecordLocator(task.snapshot, chunks: chunks)
         guard !record.contentType.isChunked || task.hasAllChunks(of: index, root: record),
             let reader = CollectionReader(record, &locator)
-        else { return .unreadable }
+        else { return false }
         var candidates: Set<GrepvineKey>?
         if let prefilter = matcher.elementPrefilter {
             candidates = Set(
@@ -109,8 +102,7 @@ final class FollowedQuery {
                 })
         }
         var search = CollectionSearch(reader, query, at: task.time)
-        let isHit = search.run(&matcher, &locator, candidates: candidates, into: &hits)
-        guard locator.corruptSegment == nil else { return .unreadable }
-        return isHit ? .hit : .noHit
+        _ = search.run(&matcher, &locator, candidates: candidates, into: &hits)
+        return locator.corruptSegment == nil
     }
 }

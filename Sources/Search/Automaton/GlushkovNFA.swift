@@ -41,6 +41,13 @@ struct GlushkovNFA: Sendable {
         }
     }
 
+    /// Whether the pattern matches the empty string between two bytes of invalid UTF-8.
+    var matchesBetweenInvalidBytes: Bool {
+        startTransitions[CharacterKind.invalid.rawValue].contains {
+            $0.target == Transition.accept && $0.kinds.contains(.invalid)
+        }
+    }
+
     init(_ syntax: RegexAST) throws(PatternError) {
         hasWordAssertions = syntax.hasWordAssertions
         let thompson = try ThompsonNFA(syntax)
@@ -115,7 +122,7 @@ private struct PositionTable {
         }
         return positionsOfNode[transition.node].compactMap { position in
             transition.looks.hold(before: before, after: kindOfPosition[position])
-                ? .init(target: Int32(position), kinds: .none) : nil
+                ? .init(target: Int32(position), kinds: []) : nil
         }
     }
 }

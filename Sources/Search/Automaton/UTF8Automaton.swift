@@ -14,8 +14,7 @@ struct UTF8Automaton: Sendable {
     private(set) var classCount = 0
     /// The transition table, with `classCount` targets per row.
     private(set) var rows: [UInt16] = []
-    /// The start state (a row of the transition table) for each scalar set, in the order passed to
-    /// the initialiser.
+    /// The start state of each scalar set, in the order passed to the initialiser.
     private(set) var roots: [UInt16] = []
     /// Start states for testing the character after a match. `word`, `nonWord`, `lineEnd` and
     /// `invalid` accept a word character, any other scalar, a line feed and invalid UTF-8,

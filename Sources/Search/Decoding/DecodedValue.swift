@@ -335,8 +335,7 @@ extension DecodedText {
         return bytes.count - payload.content.count..<bytes.count
     }
 
-    init(copying text: UnsafeRawBufferPointer, encodings: GrepEncodings = []) {
-        self.init(
-            bytes: unsafe Array(text.assumingMemoryBound(to: UInt8.self)), encodings: encodings)
+    init(copying text: UnsafeRawBufferPointer) {
+        self.init(bytes: unsafe Array(text.assumingMemoryBound(to: UInt8.self)), encodings: [])
     }
 }

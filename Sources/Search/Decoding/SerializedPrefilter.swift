@@ -42,7 +42,8 @@ struct SerializedPrefilter: Sendable {
 
     private static func lacksStreams(and words: Prefilter, in bytes: UnsafeRawBufferPointer) -> Bool
     {
-        unsafe words.rulesOut(bytes, forms: .escaped)
+        unsafe words.first(in: bytes, from: 0, to: bytes.count) == nil
+            && !words.hasAcceptedEscape(bytes)
             && StreamHeader.first(in: bytes, 0..<bytes.count) == nil
             && StreamHeader.lz4Block(in: bytes) == nil
     }

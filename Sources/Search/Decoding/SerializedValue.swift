@@ -31,12 +31,11 @@ import GrepvineDocuments
                 unsafe ArraySlice(bytes[..<payload.range.lowerBound]), payload.encodings
             )
         }
-        do {
-            encodings.formUnion(GrepEncodings(try unsafe transcoder.read(content, after: header)))
-            return true
-        } catch {
+        guard let serializer = unsafe try? transcoder.read(content, after: header) else {
             return false
         }
+        encodings.formUnion(GrepEncodings(serializer))
+        return true
     }
 
     /// Whether a string of the value may be a compressed stream or base64.

@@ -54,20 +54,15 @@ struct ValueDecoder {
     ///
     /// - Parameter depth: The number of layers that may still be removed.
     mutating func unwrap(_ bytes: UnsafeRawBufferPointer, depth: Int) -> [Payload] {
-        guard
-            let run = unsafe Base64Run.leading(
-                bytes, hasStream: { unsafe hasStream($0, in: bytes) })
-        else {
-            return unsafe streams(in: bytes, depth: depth)
-        }
-        let (content, range) = unsafe run.decode(in: bytes)
-        guard range.lowerBound == 0,
+        if let run = unsafe Base64Run.leading(
+            bytes, hasStream: { unsafe hasStream($0, in: bytes) }),
+            case (let content, let range) = unsafe run.decode(in: bytes), range.lowerBound == 0,
             unsafe bytes[range.upperBound...].allSatisfy({ $0 == 10 || $0 == 13 })
-        else {
-            return unsafe streams(in: bytes, depth: depth)
+        {
+            return allows(depth)
+                ? [Payload(range: 0..<bytes.count, content: content, encodings: .base64)] : []
         }
-        return allows(depth)
-            ? [Payload(range: 0..<bytes.count, content: content, encodings: .base64)] : []
+        return unsafe streams(in: bytes, depth: depth)
     }
 
     /// Decompresses the streams in some bytes. Adjacent streams form one payload, as in gzip.

@@ -20,8 +20,6 @@ package struct DocumentSelector: Sendable {
 
     package var hasTimeBounds: Bool { notBefore != nil || before != nil }
 
-    package var admitsAllDocuments: Bool { admitsWholePrefix && keys.admitsAllKeys }
-
     /// Whether a document with the query's prefix passes all filters.
     package var admitsWholePrefix: Bool {
         !hasTimeBounds && scope == nil && contentType == nil && keys.admitsWholePrefix

@@ -27,7 +27,6 @@ package struct KeySelector: Sendable {
     }
 
     var admitsWholePrefix: Bool { database == nil && globs.isEmpty }
-    var admitsAllKeys: Bool { prefix.isEmpty && admitsWholePrefix }
 
     /// Returns whether a stored key is selected. The key is copied only if that is necessary.
     func admits(inPlace key: UnsafeRawBufferPointer) -> Bool {

@@ -2,15 +2,13 @@
 struct CandidateFilter {
     struct CorruptIndex: Error {}
 
-    private let index: TrigramIndexView
+    let index: TrigramIndexView
 
     /// The number of alternatives that are always looked up, and by which further ones are judged.
     private static let firstAlternatives = 4
     /// Estimated costs, as the number of bytes that could be scanned in the same time: to look up a
     /// gram, to intersect one word of a row, and to start on a candidate.
     private static let (lookupCost, wordCost, candidateCost) = (500, 8, 256)
-
-    init(_ index: TrigramIndexView) { self.index = index }
 
     /// Keeps the blocks that may contain all of `grams`.
     func keep(_ grams: [Gram], in set: inout BlockSet) {

@@ -30,8 +30,9 @@ struct CaseFoldTable: Sendable {
     private init() {
         var pages = [UInt32](repeating: 0, count: 256)
         var pageOfBlock = [UInt16](repeating: 0, count: Int(Self.end >> 8))
-        let nul: (UInt32, UInt32) = (0, 10)
-        for (scalar, canonical) in [nul] + Self.pairs() {
+        let nul: (scalar: UInt32, equals: [UInt32]) = (0, [10])
+        for (scalar, equals) in [nul] + CaseFolding.orbits {
+            let canonical = equals.first { (0x61...0x7a).contains($0) } ?? equals[0]
             let block = Int(scalar >> 8)
             if pageOfBlock[block] == 0 {
                 pageOfBlock[block] = UInt16(pages.count >> 8)
@@ -44,13 +45,6 @@ struct CaseFoldTable: Sendable {
         bytes = (0...255).map { (byte: UInt8) -> UInt8 in
             guard byte.isPrintable else { return byte == 0 ? 10 : 0 }
             return (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte
-        }
-    }
-
-    /// Returns each scalar that has case variants with its canonical scalar, in ascending order.
-    private static func pairs() -> [(UInt32, UInt32)] {
-        CaseFolding.orbits.map { orbit in
-            (orbit.scalar, orbit.equals.first { (0x61...0x7a).contains($0) } ?? orbit.equals[0])
         }
     }
 }

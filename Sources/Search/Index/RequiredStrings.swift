@@ -15,8 +15,7 @@ struct RequiredStrings {
     /// An AND of ORs: every match contains at least one string of each clause.
     private(set) var clauses: [StringSet] = []
 
-    /// The maximum number of strings in one clause, a set of alternatives of which every match must
-    /// contain one.
+    /// The maximum number of strings in one clause.
     private static let maxStrings = 256
     private static let maxStringLength = 256
     /// The maximum size of a character class, after folding, that is expanded into strings.
@@ -41,8 +40,7 @@ struct RequiredStrings {
         exact = [text.map { UInt8(CaseFoldTable.shared.folded(UInt32($0))) }]
     }
 
-    /// The distinct clauses (sets of alternative strings) that the index can evaluate, because each
-    /// of their strings contains a trigram.
+    /// The distinct clauses that the index can evaluate: each of their strings contains a trigram.
     var usableClauses: [StringSet] {
         (exact.map { [$0] } ?? clauses).filter(Self.isUsable).distinct
     }
@@ -64,11 +62,7 @@ struct RequiredStrings {
         guard set.count <= 4 * maxScalars else { return nil }
         let folded = Set(set.ranges.flatMap { Array($0) }.map(CaseFoldTable.shared.folded))
         guard folded.count <= maxScalars else { return nil }
-        return folded.sorted().map { scalar in
-            var bytes: [UInt8] = []
-            UTF8Decoding.forEachByte(of: scalar) { bytes.append($0) }
-            return bytes
-        }
+        return folded.sorted().map(UTF8Decoding.bytes)
     }
 
     private mutating func concatenate(_ parts: [RequiredStrings]) {
@@ -126,8 +120,7 @@ struct RequiredStrings {
         }
     }
 
-    /// The most selective clause (set of alternative strings) that the index can evaluate: the one
-    /// whose shortest string is longest.
+    /// The most selective of `usableClauses`: the one whose shortest string is longest.
     private var bestClause: StringSet? {
         usableClauses.max { Self.minLength($0) < Self.minLength($1) }
     }

@@ -25,8 +25,6 @@ package struct SegmentIndexParts: Hashable, Sendable {
     /// One bit for each document with binary data of unknown format, in the same form.
     package var unrecognized: [UInt8] = []
 
-    package init() {}
-
     /// All sections, in storage order.
     package var all: [[UInt8]] {
         [

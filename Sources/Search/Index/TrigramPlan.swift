@@ -76,14 +76,9 @@ package struct TrigramPlan: Sendable {
     }
 
     private static func folded(_ string: [UInt8]) -> [UInt8] {
-        var text: [UInt8] = []
         // Invalid UTF-8 has no certain grams, so such a string stays empty.
-        for scalar in (String(validating: string, as: UTF8.self) ?? "").unicodeScalars {
-            UTF8Decoding.forEachByte(of: CaseFoldTable.shared.folded(scalar.value)) {
-                text.append($0)
-            }
-        }
-        return text
+        let scalars = (String(validating: string, as: UTF8.self) ?? "").unicodeScalars
+        return scalars.flatMap { UTF8Decoding.bytes(of: CaseFoldTable.shared.folded($0.value)) }
     }
 
     /// Returns the sort key of a clause, an OR of strings. Clauses with few and long strings are
@@ -130,7 +125,7 @@ package struct TrigramPlan: Sendable {
     private func narrow(_ all: BlockSet, slices: Range<Int>, in index: TrigramIndexView)
         throws(CandidateFilter.CorruptIndex) -> Candidates
     {
-        let filter = CandidateFilter(index)
+        let filter = CandidateFilter(index: index)
         let unreadable = try filter.blocks(in: index.unreadable, among: all)
         if target == .unreadableValues { return Candidates(unreadable) }
         if target == .unrecognizedValues { return Candidates(BlockSet(blockCount: all.blockCount)) }
@@ -175,12 +170,9 @@ extension TrigramPlan: CustomStringConvertible {
     }
 
     private static func description(of clause: [[UInt8]]) -> String {
-        let texts = clause.prefix(8).map { "\"\(escaped($0))\"" }
+        let strings = clause.prefix(8).map { String(decoding: $0, as: UTF8.self) }
+        let texts = strings.map { "\"" + $0.replacing("\n", with: "\\n") + "\"" }
         let rest = clause.count > 8 ? " or one of \(clause.count - 8) more" : ""
         return texts.joined(separator: " or ") + rest
-    }
-
-    private static func escaped(_ text: [UInt8]) -> String {
-        String(decoding: text, as: UTF8.self).replacing("\n", with: "\\n")
     }
 }

@@ -33,6 +33,10 @@ enum UTF8Decoding {
         return index
     }
 
+    static func bytes(of scalar: UInt32) -> [UInt8] {
+        Array((Unicode.Scalar(scalar) ?? "\u{fffd}").utf8)
+    }
+
     @inline(__always)
     static func forEachByte(of scalar: UInt32, _ body: (UInt8) -> Void) {
         UTF8.encode(Unicode.Scalar(scalar) ?? "\u{fffd}", into: body)

@@ -1,7 +1,6 @@
 /// Some bytes of the values that a query is about to search. A matcher uses them to choose the
 /// bytes that it scans for; they never affect what matches.
 package struct ByteSample: Sendable {
-    /// The maximum size of a sample.
     package static let capacity = 8 << 10
     /// The maximum number of bytes taken from one value.
     private static let maxExcerpt = 512

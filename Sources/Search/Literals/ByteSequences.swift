@@ -32,8 +32,7 @@ struct ByteSequences: Equatable, Sendable {
         var scalars = set.ranges.flatMap { Array($0) }
         sequences = []
         while let scalar = scalars.first {
-            var sets: [ByteSet] = []
-            UTF8Decoding.forEachByte(of: scalar) { sets.append(ByteSet([$0])) }
+            var sets = UTF8Decoding.bytes(of: scalar).map { ByteSet([$0]) }
             let other = (0x41...0x5a).contains(scalar) ? scalar + 0x20 : scalar
             if other != scalar, set.contains(other) { sets[0].insert(UInt8(other)) }
             scalars.removeAll { $0 == scalar || $0 == other }

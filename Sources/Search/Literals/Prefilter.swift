@@ -16,7 +16,7 @@ import CTeddy
     /// Whether the sequences accept no byte that stands for an escape of `ValueForms.quoted`.
     private let ignoresQuoted: Bool
     /// Whether a sequence that begins with an ASCII byte is a match of the pattern.
-    private let isExact: Bool
+    let isExact: Bool
 
     static let bucketCount = 8
     static let maxLength = Int(grepvine_teddy_max_length)
@@ -84,14 +84,6 @@ import CTeddy
     /// Returns whether the stored bytes of a value show every sequence that any of its forms has.
     package func findsAll(in forms: ValueForms) -> Bool {
         forms == .plain || forms == .quoted && ignoresQuoted
-    }
-
-    /// Returns whether no spelling of a string has a sequence. An encoded one is never ruled out.
-    package func rulesOut(_ value: UnsafeRawBufferPointer, forms: ValueForms) -> Bool {
-        guard forms != .encoded, unsafe first(in: value, from: 0, to: value.count) == nil else {
-            return false
-        }
-        return unsafe findsAll(in: forms) || !hasAcceptedEscape(value)
     }
 
     /// Returns whether a JSON escape may stand for a byte of a sequence. Every backslash counts as

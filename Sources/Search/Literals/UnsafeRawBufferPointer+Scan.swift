@@ -30,6 +30,11 @@ extension UnsafeRawBufferPointer {
         start < end ? unsafe start + grepvine_offset_of(address(start), byte, end - start) : start
     }
 
+    var firstNUL: Int? {
+        let index = unsafe first(of: 0, from: 0, to: count)
+        return index < count ? index : nil
+    }
+
     /// Returns the first offset that `isWanted` accepts among those of `head` with `tail` at
     /// `distance` bytes after it.
     @inline(__always)

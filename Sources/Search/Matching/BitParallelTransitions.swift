@@ -36,12 +36,10 @@ struct BitParallelTransitions: Sendable {
     private var jumpOfPosition: [Int32]
     private var pendingSources: [UInt64]
 
-    /// The maximum number of jumps (transitions with explicit target sets) that are compared
-    /// pairwise to find those made redundant by another. Above it, this quadratic optimisation is
-    /// skipped.
+    /// The maximum number of jumps that are compared pairwise to find redundant ones. Above it,
+    /// this quadratic optimisation is skipped.
     private static let maxComparedJumps = 1024
 
-    /// Builds the transitions of `automaton`, reversed if `isReverse` is set.
     init(_ automaton: GlushkovNFA, words: Int, isReverse: Bool = false) {
         self.words = words
         self.isReverse = isReverse
@@ -107,8 +105,7 @@ struct BitParallelTransitions: Sendable {
         }
     }
 
-    /// Adds to `covered` the source states of every jump (a transition to an explicit set of
-    /// states) whose targets are a subset of the targets of jump `index`.
+    /// Adds to `covered` the sources of every jump whose targets are among those of jump `index`.
     private func addCovered(by index: Int, _ sources: [[UInt64]], to covered: inout [UInt64]) {
         var reached = Array(repeating: UInt64(0), count: words)
         for maskWord in jumps[index].targets { reached[maskWord.word] = maskWord.bits }

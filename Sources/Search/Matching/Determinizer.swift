@@ -41,10 +41,7 @@ struct Determinizer: Sendable {
             // Track whether the preceding bytes were invalid UTF-8 only if the pattern can match
             // the empty string between invalid bytes. No other match could be wrongly reported in
             // the middle of a valid scalar.
-            let isEmptyMatch = automaton.startTransitions[CharacterKind.invalid.rawValue].contains {
-                $0.target == GlushkovNFA.Transition.accept && $0.kinds.contains(.invalid)
-            }
-            if isEmptyMatch {
+            if automaton.matchesBetweenInvalidBytes {
                 unanchoredStarts.append(Self.previousInvalid << 16 | UInt32(utf8.invalid))
             }
         } else {

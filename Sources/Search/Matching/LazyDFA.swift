@@ -6,7 +6,6 @@
 /// The search is unanchored, so the start states belong to every DFA state and are not stored. A
 /// line feed leads to the line-start state, so one loop covers an entire document.
 struct LazyDFA: Sendable {
-    /// The result of a DFA search.
     enum Outcome: Equatable {
         case none
         /// The offset of the byte that confirmed a match: a byte of the matching line, or its line
@@ -195,8 +194,8 @@ struct LazyDFA: Sendable {
 extension LazyDFA {
     /// The minimum text size in bytes that is worth splitting into lanes.
     static let minBytesForLanes = 1024
-    /// The maximum number of bytes split at a time into four lanes for interleaved search. Matches
-    /// are returned in order, so this bounds the delay for a caller that needs only a few lines.
+    /// The maximum number of bytes split into lanes at a time. Matches are returned in order, so
+    /// this bounds the delay for a caller that needs only a few lines.
     static let maxBytesForLanes = 128 << 10
 
     /// Appends one offset in each matching line of `start..<end`, in order. `start` must be a line
@@ -238,7 +237,7 @@ extension LazyDFA {
     /// Texts for which `found` is not called have not been decided.
     mutating func findFirstMatches(
         in bytes: UnsafeRawBufferPointer, _ texts: [Range<Int>], _ poller: inout CancellationPoller,
-        found: (_ text: Int, _ offset: Int?) -> Void
+        found: (_ text: Int, FirstMatch) -> Void
     ) {
         guard texts.count >= 4, !hasGivenUp else { return }
         var lanes = DFALaneStates(texts[..<4], state: lineStart)
@@ -253,9 +252,9 @@ extension LazyDFA {
                     to: lanes.end[lane], &poller)
                 guard !poller.isStopped, !hasGivenUp, work.flushes == epoch else { return }
                 if case .match(let offset) = outcome {
-                    found(numbers[lane], offset - texts[numbers[lane]].lowerBound)
+                    found(numbers[lane], .at(offset - texts[numbers[lane]].lowerBound))
                 } else {
-                    found(numbers[lane], nil)
+                    found(numbers[lane], .absent)
                 }
                 if next < texts.count {
                     (lanes.index[lane], lanes.end[lane]) = (
@@ -268,8 +267,7 @@ extension LazyDFA {
         }
     }
 
-    /// Searches the rest of one lane (about a quarter of the text) without interleaving it with the
-    /// others. Returns false if the DFA gave up because it built too many states.
+    /// Searches the rest of one lane on its own. Returns false if the DFA gave up.
     private mutating func finish(
         _ bytes: UnsafeRawBufferPointer, from start: Int, _ first: UInt32, to end: Int,
         _ offsets: inout [Int], _ poller: inout CancellationPoller
@@ -288,8 +286,8 @@ extension LazyDFA {
         }
     }
 
-    /// Advances one lane (one of four interleaved parts of the text) by up to four bytes, building
-    /// missing DFA states. Returns false if the DFA gave up because it built too many.
+    /// Advances one lane by up to four bytes, building missing states. Returns false if the DFA
+    /// gave up.
     private mutating func step(
         _ lanes: inout DFALaneStates, _ lane: Int, _ bytes: UnsafeRawBufferPointer,
         _ found: inout [[Int]]
@@ -324,9 +322,8 @@ extension LazyDFA {
         return true
     }
 
-    /// Advances the DFA in all four lanes (parts of the text), four bytes at a time. Returns the
-    /// lanes that reach a match or an uncomputed transition within their next four bytes. There are
-    /// none if a lane has too few bytes left.
+    /// Advances all lanes, four bytes at a time. Returns those that reach a match or an uncomputed
+    /// transition within their next four bytes. There are none if a lane has too few bytes left.
     private mutating func runInterleaved(
         _ bytes: UnsafeRawBufferPointer, _ lanes: inout DFALaneStates
     ) -> SIMDMask<SIMD4<Int>> {

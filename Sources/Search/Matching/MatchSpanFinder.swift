@@ -86,9 +86,8 @@ struct MatchSpanFinder: Sendable {
             &poller)
     }
 
-    /// Computes the reverse DFA states for the next window (part of a long line) if `index` is at
-    /// the end of the current one. Returns false at the end of the line or if the search was
-    /// stopped.
+    /// Reads the next window if `index` is at the end of the current one. Returns false at the end
+    /// of the line or if the search was stopped.
     private mutating func loadNextWindow(
         at index: Int, of bytes: UnsafeRawBufferPointer, _ poller: inout CancellationPoller
     ) -> Bool {
@@ -113,7 +112,7 @@ struct MatchSpanFinder: Sendable {
         while index < window.upperBound,
             stateIDs[index - window.lowerBound] == ReverseReachabilityDFA.none
         {
-            if isEmptyMatch(after: .invalid, before: .invalid) { return index..<index }
+            if automaton.matchesBetweenInvalidBytes { return index..<index }
             index += 1
         }
         let last = unsafe dfa.classes.classify(in: bytes, endingAt: index, start: line.lowerBound)
@@ -125,15 +124,8 @@ struct MatchSpanFinder: Sendable {
         return unsafe match(from: index, after: kind, in: bytes, &poller)
     }
 
-    private func isEmptyMatch(after before: CharacterKind, before after: CharacterKind) -> Bool {
-        automaton.startTransitions[before.rawValue].contains {
-            $0.target == GlushkovNFA.Transition.accept && $0.kinds.contains(after)
-        }
-    }
-
-    /// Advances `index` to the next match start in `window`, the loaded part of the line, or
-    /// returns false with `index` at the window's end. `before` tracks the `CharacterKind` of the
-    /// preceding character, as a bit.
+    /// Advances `index` to the next match start in `window`, or returns false with `index` at its
+    /// end. `before` tracks the `CharacterKind` of the preceding character, as a bit.
     private func advanceToMatchStart(from index: inout Int, _ before: inout UInt8) -> Bool {
         var offset = index - window.lowerBound
         defer { index = window.lowerBound + offset }

@@ -3,15 +3,13 @@ struct PositionMasks: Sendable {
     let classes: ScalarClasses
     /// The number of 64-bit words in one mask.
     let words: Int
-    /// For each equivalence class of Unicode scalars, the bit mask of the NFA states that consume
-    /// it.
+    /// For each of `classes`, the mask of the positions that consume it.
     private(set) var classMasks: [UInt64]
     /// For each `CharacterKind` before a match, the bit mask of the NFA states in which the match
     /// can start. `emptyMatches` holds the kinds that may follow an empty match there.
     private(set) var startMasks: [[UInt64]] = []
     private(set) var emptyMatches: [AdjacentCharacterKinds] = []
-    /// For each `CharacterKind` after a match, the bit mask of the NFA states that complete the
-    /// match.
+    /// For each `CharacterKind` after a match, the mask of the positions that complete the match.
     private(set) var accepting: [[UInt64]]
 
     init(_ automaton: GlushkovNFA) {

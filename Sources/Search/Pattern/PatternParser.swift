@@ -165,14 +165,11 @@ struct PatternParser: ScalarParser {
     }
 
     private mutating func groupName(since start: Int) throws(PatternError) {
-        let first = next
-        while let scalar = peek, scalar != ">" {
-            guard scalar == "_" || scalar.properties.isAlphabetic || isDigit(scalar) else {
-                throw failure("a group name may contain only letters, digits and underscores")
-            }
-            next += 1
+        let name = take { $0 == "_" || $0.properties.isAlphabetic || Self.isDigit($0) }
+        guard peek == nil || peek == ">" else {
+            throw failure("a group name may contain only letters, digits and underscores")
         }
-        guard next > first, skip(">") else { throw PatternError("unclosed group name", at: start) }
+        guard !name.isEmpty, skip(">") else { throw PatternError("unclosed group name", at: start) }
     }
 
     private mutating func groupFlags(since start: Int) throws(PatternError) -> Bool {
@@ -494,7 +491,7 @@ extension PatternParser {
     private mutating func number() throws(PatternError) -> Int {
         let start = next
         var value = 0
-        while let scalar = peek, isDigit(scalar) {
+        while let scalar = peek, Self.isDigit(scalar) {
             value = value * 10 + Int(scalar.value - 48)
             next += 1
             guard value <= PatternLimits.maxRepetition else {
@@ -535,7 +532,7 @@ extension PatternParser {
         }
     }
 
-    private func isDigit(_ scalar: Unicode.Scalar) -> Bool { ("0"..."9").contains(scalar) }
+    private static func isDigit(_ scalar: Unicode.Scalar) -> Bool { ("0"..."9").contains(scalar) }
 }
 
 extension GrepQuery {

@@ -58,12 +58,9 @@ indirect enum RegexAST: Hashable, Sendable {
         case .empty, .look: return 0
         case .scalars: return 1
         case .concatenation(let items):
-            var sum = 0
-            for item in items {
-                guard let length = item.fixedMatchLength else { return nil }
-                sum += length
-            }
-            return sum < 1 << 16 ? sum : nil
+            let lengths = items.compactMap(\.fixedMatchLength)
+            let sum = lengths.reduce(0, +)
+            return lengths.count == items.count && sum < 1 << 16 ? sum : nil
         case .alternation(let branches):
             let lengths = Set(branches.map(\.fixedMatchLength))
             return lengths.count == 1 ? lengths.first ?? nil : nil
@@ -177,20 +174,15 @@ enum CharacterKind: Int, CaseIterable, Sendable {
 struct AdjacentCharacterKinds: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
-    static let none: AdjacentCharacterKinds = []
     static let all = AdjacentCharacterKinds(rawValue: 15)
 
     init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    init(_ kind: CharacterKind) { rawValue = 1 << UInt8(kind.rawValue) }
-
     /// Creates the set of kinds that can follow a character of kind `before` such that `looks` hold
     /// between them.
     init(after before: CharacterKind, where looks: LookAroundSet) {
-        self.init(rawValue: 0)
-        for kind in CharacterKind.allCases where looks.hold(before: before, after: kind) {
-            insert(AdjacentCharacterKinds(kind))
-        }
+        let kinds = CharacterKind.allCases.lazy.filter { looks.hold(before: before, after: $0) }
+        rawValue = kinds.reduce(0) { $0 | 1 << $1.rawValue }
     }
 
     func contains(_ kind: CharacterKind) -> Bool { rawValue >> UInt8(kind.rawValue) & 1 == 1 }

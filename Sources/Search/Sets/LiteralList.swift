@@ -140,8 +140,7 @@ final class LiteralList: Sendable {
     /// Reads a scalar and folds its case. Returns nil at the end, and for invalid UTF-8.
     private func take(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt32? {
         guard offset < bytes.count,
-            let (scalar, length) = unsafe UTF8Decoding.scalar(
-                in: bytes, at: offset, end: bytes.count)
+            let (scalar, length) = unsafe UTF8Decoding.scalar(in: bytes, at: offset)
         else { return nil }
         offset += length
         return options.ignoresCase ? CaseFolding.least(scalar) : scalar
@@ -154,7 +153,7 @@ final class LiteralList: Sendable {
                 return .lineEdge
             }
             let first = unsafe UTF8Decoding.boundary(in: bytes, near: offset, line: 0..<bytes.count)
-            let scalar = unsafe UTF8Decoding.scalar(in: bytes, at: first, end: bytes.count)?.scalar
+            let scalar = unsafe UTF8Decoding.scalar(in: bytes, at: first)?.scalar
             return scalar.map { UnicodeSets.word.contains($0) ? .word : .nonWord } ?? .invalid
         }
         let end = match.upperBound

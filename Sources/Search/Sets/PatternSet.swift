@@ -132,13 +132,13 @@ package struct PatternSet: Sendable {
     /// Returns the members that may match a text as it is, or without its JSON escapes.
     package mutating func candidates(inSpellingsOf text: UnsafeRawBufferPointer) -> Set<Int> {
         var found: Set<Int> = []
-        unsafe findCandidates(in: text, at: [0..<text.count]) { member, _ in found.insert(member) }
-        guard !decoding.isEmpty else { return found }
-        unsafe JSONEscapes.forEachSpelling(of: text) { text in
+        func add(_ text: UnsafeRawBufferPointer) {
             unsafe findCandidates(in: text, at: [0..<text.count]) { member, _ in
                 found.insert(member)
             }
         }
+        unsafe add(text)
+        if !decoding.isEmpty { unsafe JSONEscapes.forEachSpelling(of: text, add) }
         return found
     }
 

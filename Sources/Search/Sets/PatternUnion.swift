@@ -89,7 +89,7 @@ struct PatternUnion: Sendable {
         unsafe bytes.append(contentsOf: text.assumingMemoryBound(to: UInt8.self))
         bytes.append(10)
         // In some binary modes a NUL byte ends a line, so both readings are searched.
-        guard unsafe text.first(of: 0, from: 0, to: text.count) < text.count else { return }
+        guard unsafe text.firstNUL != nil else { return }
         bytes += unsafe text.map { $0 == 0 ? 10 : $0 }
         bytes.append(10)
     }
@@ -142,7 +142,7 @@ struct PatternUnion: Sendable {
             return
         }
         let used = leaves.filter { members[$0] != nil }.map { patterns[$0] }
-        levels[level][index] = Group(finder: try? LineFinder(anyOf: used), isBuilt: true)
+        levels[level][index] = Group(finder: try? LineFinder(.alternation(used)), isBuilt: true)
         mayBuild = false
     }
 }

@@ -15,12 +15,11 @@ enum CaseFolding {
     static func closure(of set: ScalarSet) -> ScalarSet {
         var ranges = set.ranges
         for range in set.ranges {
-            var index = firstOrbit(atOrAfter: range.lowerBound)
-            while index < orbits.count, orbits[index].scalar <= range.upperBound {
-                for scalar in orbits[index].equals where !range.contains(scalar) {
+            let rest = orbits[firstOrbit(atOrAfter: range.lowerBound)...]
+            for orbit in rest.prefix(while: { $0.scalar <= range.upperBound }) {
+                for scalar in orbit.equals where !range.contains(scalar) {
                     ranges.append(scalar...scalar)
                 }
-                index += 1
             }
         }
         return ranges.count == set.ranges.count ? set : ScalarSet(ranges)

@@ -60,9 +60,7 @@ struct ScalarSet: Hashable, Sendable {
     /// Returns the ranges that overlap `span`.
     func ranges(touching span: ClosedRange<UInt32>) -> ArraySlice<ClosedRange<UInt32>> {
         let first = firstRange(endingAtOrAfter: span.lowerBound)
-        var end = first
-        while end < ranges.count, ranges[end].lowerBound <= span.upperBound { end += 1 }
-        return ranges[first..<end]
+        return ranges[first...].prefix { $0.lowerBound <= span.upperBound }
     }
 
     enum Coverage { case none, some, all }

@@ -1,10 +1,7 @@
 /// Looks up the scalars of a Unicode script, such as Greek or Han, in `UnicodeScriptTable`.
 enum UnicodeScripts {
-    /// Returns the script with the given long or short name, in lower case without underscores, or
-    /// nil if there is none.
-    static func set(_ name: String) -> ScalarSet? { sets[name] }
-
-    private static let sets: [String: ScalarSet] = {
+    /// The scripts by their long and short names, in lower case without underscores.
+    static let sets: [String: ScalarSet] = {
         var sets: [String: ScalarSet] = [:]
         for entry in UnicodeScriptTable.text.split(separator: " ") {
             let parts = entry.split(separator: ":")

@@ -54,14 +54,14 @@ enum UnicodeSets {
         case "whitespace", "space": return space
         default:
             return UnicodeProperties.named(normalized) ?? categorySet(normalized)
-                ?? UnicodeScripts.set(normalized)
+                ?? UnicodeScripts.sets[normalized]
         }
     }
 
     private static func named(_ value: String, of kind: Substring) -> ScalarSet? {
         switch kind {
         case "gc", "generalcategory": categorySet(value)
-        case "sc", "script": UnicodeScripts.set(value)
+        case "sc", "script": UnicodeScripts.sets[value]
         default: nil
         }
     }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineScan
 
 @testable import GrepvineEngine
 @testable import GrepvineQueries
@@ -10,7 +11,7 @@ extension CoordinatedGrep {
         self.init(
             id: GrepStreamID(9), query: query, session: 77,
             deadline: GrepDeadline(timeout: .seconds(30), now: now), staleTimeout: .seconds(1),
-            batchDocuments: 512, now: now)
+            batchLimit: BatchLimit(maximum: 512), now: now)
         for (owner, partitions) in shares { fanOut.ask(owner, for: partitions, epoch: 1) }
     }
 }

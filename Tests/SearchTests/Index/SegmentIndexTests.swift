@@ -31,7 +31,7 @@ struct SegmentIndexTests {
             var falsePositives = 0
             for (trigram, blocks) in expected {
                 var set = BlockSet(blockCount: index.blockCount, [0..<index.blockCount])
-                CandidateFilter(index).keep([trigram], in: &set)
+                CandidateFilter(index: index).keep([trigram], in: &set)
                 #expect(blocks.allSatisfy(set.contains))
                 falsePositives += set.count - blocks.count
             }
