@@ -1,4 +1,3 @@
-#define _GNU_SOURCE
 #include "CLinux.h"
 #include <errno.h>
 #include <stdint.h>

@@ -1,8 +1,4 @@
-#include "CLua.h"
-#include "guards.h"
 #include "interpreter.h"
-#include "isolation.h"
-#include "numbers.h"
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lua-cjson.h>
 #include <lua5.1/lualib.h>
@@ -271,17 +267,13 @@ static int prepare(lua_State *state) {
         lua_pushnil(state);
         add(state, *name, ignore);
     }
-    static const char *const receivers[] = {
-        "REPL_NONE", "REPL_AOF", "REPL_SLAVE", "REPL_ALL", NULL};
-    for (int value = 0; receivers[value]; value++) {
-        lua_pushinteger(state, value);
-        lua_setfield(state, -2, receivers[value]);
-    }
-    static const char *const levels[] = {
+    // The constants of each row have the values 0 to 3.
+    static const char *const constants[] = {
+        "REPL_NONE", "REPL_AOF", "REPL_SLAVE", "REPL_ALL",
         "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING", NULL};
-    for (int level = 0; levels[level]; level++) {
-        lua_pushinteger(state, level);
-        lua_setfield(state, -2, levels[level]);
+    for (int index = 0; constants[index]; index++) {
+        lua_pushinteger(state, index % 4);
+        lua_setfield(state, -2, constants[index]);
     }
     lua_pushvalue(state, 1);
     lua_setfield(state, -2, "REDIS_VERSION");

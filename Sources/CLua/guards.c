@@ -1,8 +1,6 @@
 // Checks and replacements for standard Lua functions. The system's Lua lacks the patches that Redis
 // and Valkey apply to their copies (docs/design/data-types.md).
-#include "guards.h"
 #include "interpreter.h"
-#include "patterns.h"
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lualib.h>
 #include <math.h>
@@ -122,8 +120,7 @@ void grepvine_lua_guard(lua_State *state, const char *name, lua_CFunction check)
 void grepvine_lua_install_guards(lua_State *state) {
     lua_pushvalue(state, LUA_GLOBALSINDEX);
     grepvine_lua_guard(state, "unpack", unpack);
-    lua_pushcfunction(state, xpcall);
-    lua_setfield(state, -2, "xpcall");
+    grepvine_lua_guard(state, "xpcall", xpcall);
 
     lua_getglobal(state, LUA_STRLIBNAME);
     grepvine_lua_guard_patterns(state);
@@ -135,9 +132,7 @@ void grepvine_lua_install_guards(lua_State *state) {
     grepvine_lua_guard(state, "remove", remove_element);
 
     lua_getglobal(state, LUA_MATHLIBNAME);
-    lua_pushcfunction(state, random_number);
-    lua_setfield(state, -2, "random");
-    lua_pushcfunction(state, randomseed);
-    lua_setfield(state, -2, "randomseed");
+    grepvine_lua_guard(state, "random", random_number);
+    grepvine_lua_guard(state, "randomseed", randomseed);
     lua_pop(state, 4);
 }

@@ -1,3 +1,4 @@
+// The state of an interpreter, and the functions that the files of this module share.
 #pragma once
 #include "CLua.h"
 #include <stdint.h>
@@ -29,3 +30,28 @@ static inline grepvine_lua *owner(lua_State *state) {
     lua_getallocf(state, &context);
     return context;
 }
+
+// Replaces the standard functions that are unsafe for untrusted scripts in Lua 5.1.5.
+void grepvine_lua_install_guards(lua_State *state);
+
+// Replaces a function of the table on top of the stack by `check`, which gets it as upvalue 1.
+void grepvine_lua_guard(lua_State *state, const char *name, lua_CFunction check);
+
+// Counts work of about `steps` instructions, and raises an error if the script must stop.
+void grepvine_lua_spend(lua_State *state, int steps);
+
+// Continues in the guarded function, which must use no upvalues itself.
+int grepvine_lua_proceed(lua_State *state);
+
+// Guards the pattern functions of the string library, which is on top of the stack.
+void grepvine_lua_guard_patterns(lua_State *state);
+
+// Puts the globals, the libraries and the metatable of strings behind proxies, and leaves the real
+// table of globals on the stack. Nothing may be added to the libraries afterwards.
+void grepvine_lua_isolate(lua_State *state);
+
+// Returns 1 if no script has stored anything in a proxy itself, as `table.insert` would.
+int grepvine_lua_proxies_are_empty(lua_State *state);
+
+// Registers the `bit` and `struct` libraries as globals.
+void grepvine_lua_open_numbers(lua_State *state);

@@ -3,8 +3,6 @@
 // effect, but taints the interpreter, which is then closed after the run.
 //
 // The registry maps each proxy to its table, and lists the proxies under the keys 1 to n.
-#include "isolation.h"
-#include "guards.h"
 #include "interpreter.h"
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lualib.h>

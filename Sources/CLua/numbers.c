@@ -1,5 +1,5 @@
 // The `bit` (Lua BitOp) and `struct` libraries that Redis provides to scripts.
-#include "numbers.h"
+#include "interpreter.h"
 #include <lua5.1/lauxlib.h>
 #include <stdint.h>
 #include <string.h>
@@ -8,9 +8,7 @@
 // the low bits of the double's mantissa.
 static uint32_t word(lua_State *state, int index) {
     double sum = luaL_checknumber(state, index) + 6755399441055744.0;
-    uint64_t bits;
-    memcpy(&bits, &sum, sizeof bits);
-    return (uint32_t)bits;
+    return (uint32_t)__builtin_bit_cast(uint64_t, sum);
 }
 
 static int push_result(lua_State *state, uint32_t bits) {
@@ -145,24 +143,14 @@ static struct item next(lua_State *state, struct format *format, size_t position
 }
 
 static struct format begin(lua_State *state) {
-    struct format format = {luaL_checkstring(state, 1), 0, 1};
-    return format;
+    return (struct format){luaL_checkstring(state, 1), 0, 1};
 }
 
 // Returns the bit pattern of a numeric argument in the representation that `item` specifies.
 static uint64_t bits_of(lua_State *state, int index, struct item item) {
     double value = luaL_checknumber(state, index);
-    uint64_t bits = 0;
-    if (item.kind == 'f' && item.size == 4) {
-        float single = (float)value;
-        uint32_t half;
-        memcpy(&half, &single, sizeof half);
-        return half;
-    }
-    if (item.kind == 'f') {
-        memcpy(&bits, &value, sizeof bits);
-        return bits;
-    }
+    if (item.kind == 'f' && item.size == 4) return __builtin_bit_cast(uint32_t, (float)value);
+    if (item.kind == 'f') return __builtin_bit_cast(uint64_t, value);
     if (!(value > -9223372036854775809.0 && value < 18446744073709551616.0))
         luaL_error(state, "number has no integer representation");
     return value < 0 ? (uint64_t)(int64_t)value : (uint64_t)value;
@@ -170,14 +158,9 @@ static uint64_t bits_of(lua_State *state, int index, struct item item) {
 
 static void push(lua_State *state, uint64_t bits, struct item item) {
     if (item.kind == 'f' && item.size == 4) {
-        uint32_t half = (uint32_t)bits;
-        float single;
-        memcpy(&single, &half, sizeof single);
-        lua_pushnumber(state, single);
+        lua_pushnumber(state, __builtin_bit_cast(float, (uint32_t)bits));
     } else if (item.kind == 'f') {
-        double value;
-        memcpy(&value, &bits, sizeof value);
-        lua_pushnumber(state, value);
+        lua_pushnumber(state, __builtin_bit_cast(double, bits));
     } else if (item.kind == 'i') {
         int unused = 64 - 8 * (int)item.size;
         lua_pushnumber(state, (lua_Number)((int64_t)(bits << unused) >> unused));
@@ -192,9 +175,8 @@ static int pack(lua_State *state) {
     size_t position = 0;
     luaL_Buffer buffer;
     luaL_buffinit(state, &buffer);
-    for (;;) {
-        struct item item = next(state, &format, position);
-        if (item.kind == 0) break;
+    struct item item;
+    while ((item = next(state, &format, position)).kind) {
         for (size_t index = 0; index < item.padding; index++) luaL_addchar(&buffer, 0);
         position += item.padding;
         if (item.kind == 'x') {
@@ -234,9 +216,8 @@ static int unpack(lua_State *state) {
     }
     size_t position = (size_t)first - 1;
     int top = lua_gettop(state);
-    for (;;) {
-        struct item item = next(state, &format, position);
-        if (item.kind == 0) break;
+    struct item item;
+    while ((item = next(state, &format, position)).kind) {
         luaL_checkstack(state, 2, "too many results");
         if (item.kind == 'c' && item.size == 0) {
             if (lua_gettop(state) == top || !lua_isnumber(state, -1))
@@ -276,9 +257,8 @@ static int unpack(lua_State *state) {
 static int size(lua_State *state) {
     struct format format = begin(state);
     size_t position = 0;
-    for (;;) {
-        struct item item = next(state, &format, position);
-        if (item.kind == 0) break;
+    struct item item;
+    while ((item = next(state, &format, position)).kind) {
         if (item.kind == 's' || (item.kind == 'c' && item.size == 0))
             return luaL_error(state, "variable-size format");
         position += item.padding + item.size;
@@ -289,10 +269,7 @@ static int size(lua_State *state) {
 
 static void open(lua_State *state, const char *name, const luaL_Reg *functions) {
     lua_newtable(state);
-    for (; functions->name; functions++) {
-        lua_pushcfunction(state, functions->func);
-        lua_setfield(state, -2, functions->name);
-    }
+    luaL_register(state, NULL, functions);
     lua_setglobal(state, name);
 }
 

@@ -1,7 +1,6 @@
 // The time limit for Lua patterns. Lua's matcher backtracks and cannot be interrupted, so each
 // search is preceded by a dry run that takes the same steps and can be (docs/design/data-types.md).
-#include "patterns.h"
-#include "guards.h"
+#include "interpreter.h"
 #include <ctype.h>
 #include <lua5.1/lauxlib.h>
 #include <string.h>

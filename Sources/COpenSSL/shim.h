@@ -18,8 +18,6 @@ static inline EVP_CIPHER_CTX *grepvine_gcm_create(const unsigned char *key, int 
     return 0;
 }
 
-static inline void grepvine_gcm_free(EVP_CIPHER_CTX *context) { EVP_CIPHER_CTX_free(context); }
-
 /// Encrypts `count` bytes in place and writes a 16-byte authentication tag. Returns 1 on success.
 static inline int grepvine_gcm_encrypt(
     EVP_CIPHER_CTX *context, const unsigned char *nonce, const unsigned char *aad, int aad_count,

@@ -61,29 +61,27 @@ void grepvine_from_sockaddr(
     memcpy(&address->low, bytes + 8, 8);
 }
 
-/// Calls getaddrinfo and returns its error code, or 0 after storing `*found` addresses.
+/// Calls getaddrinfo. Returns the number of addresses stored, or its error code made negative.
 static int lookup_host(
-    const char *host, uint16_t port, int flags, struct grepvine_address *addresses, int capacity,
-    int *found) {
+    const char *host, uint16_t port, int flags, struct grepvine_address *addresses, int capacity) {
     struct addrinfo hints = {.ai_flags = flags, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
-    *found = 0;
     int code = getaddrinfo(host, NULL, &hints, &list);
-    if (code != 0) return code;
-    for (struct addrinfo *item = list; item && *found < capacity; item = item->ai_next) {
+    if (code != 0) return code < 0 ? code : -code;
+    int found = 0;
+    for (struct addrinfo *item = list; item && found < capacity; item = item->ai_next) {
         if (item->ai_family != AF_INET && item->ai_family != AF_INET6) continue;
         struct sockaddr_storage storage = {0};
         memcpy(&storage, item->ai_addr, item->ai_addrlen);
-        grepvine_from_sockaddr(&storage, &addresses[*found]);
-        addresses[(*found)++].port = port;
+        grepvine_from_sockaddr(&storage, &addresses[found]);
+        addresses[found++].port = port;
     }
     freeaddrinfo(list);
-    return 0;
+    return found;
 }
 
 int grepvine_address_parse(const char *text, uint16_t port, struct grepvine_address *address) {
-    int found;
-    return lookup_host(text, port, AI_NUMERICHOST, address, 1, &found) == 0 && found == 1 ? 0 : -1;
+    return lookup_host(text, port, AI_NUMERICHOST, address, 1) == 1 ? 0 : -1;
 }
 
 int grepvine_address_format(const struct grepvine_address *address, char *text, size_t size) {
@@ -95,12 +93,9 @@ int grepvine_address_format(const struct grepvine_address *address, char *text, 
 
 int grepvine_resolve(
     const char *host, uint16_t port, struct grepvine_address *addresses, int capacity) {
-    int found;
-    int code = lookup_host(host, port, AI_ADDRCONFIG, addresses, capacity, &found);
+    int found = lookup_host(host, port, AI_ADDRCONFIG, addresses, capacity);
     // AI_ADDRCONFIG fails on a host that has only a loopback interface, so retry without it.
-    if (code != 0) code = lookup_host(host, port, 0, addresses, capacity, &found);
-    if (code == 0) return found;
-    return code < 0 ? code : -code;
+    return found >= 0 ? found : lookup_host(host, port, 0, addresses, capacity);
 }
 
 // The error codes of getaddrinfo are negative in some C libraries and positive in others.

@@ -2,10 +2,8 @@
 #include <string.h>
 
 #if defined(__x86_64__) && !defined(GREPVINE_POSIX_ONLY)
-#define HAS_CRC_INSTRUCTION 1
+#define HAS_CRC_INSTRUCTION
 #include <cpuid.h>
-#else
-#define HAS_CRC_INSTRUCTION 0
 #endif
 
 // Reflected Castagnoli polynomial.
@@ -26,7 +24,7 @@ static uint32_t crc_software(uint32_t crc, const unsigned char *bytes, size_t co
     return crc;
 }
 
-#if HAS_CRC_INSTRUCTION
+#ifdef HAS_CRC_INSTRUCTION
 // The CRC32 instruction has a latency of three cycles and a throughput of one per cycle, so long
 // inputs are processed as three interleaved lanes of this many bytes.
 #define LANE 256
@@ -80,7 +78,7 @@ __attribute__((constructor)) static void detect_sse42(void) {
 
 uint32_t grepvine_crc32c(uint32_t crc, const void *bytes, size_t count) {
     crc = ~crc;
-#if HAS_CRC_INSTRUCTION
+#ifdef HAS_CRC_INSTRUCTION
     if (has_sse42) return ~crc_hardware(crc, bytes, count);
 #endif
     return ~crc_software(crc, bytes, count);

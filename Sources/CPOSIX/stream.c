@@ -113,17 +113,14 @@ int grepvine_connect(const struct grepvine_address *address, int segment, int *p
 #endif
     struct sockaddr_storage storage;
     socklen_t length = grepvine_to_sockaddr(address, address->family, &storage);
-    *pending = 0;
-    if (connect(fd, (struct sockaddr *)&storage, length) == 0) return fd;
-    if (errno != EINPROGRESS && errno != EINTR) return close_with_errno(fd);
-    *pending = 1;
+    *pending = connect(fd, (struct sockaddr *)&storage, length) < 0;
+    if (*pending && errno != EINPROGRESS && errno != EINTR) return close_with_errno(fd);
     return fd;
 }
 
 int grepvine_set_tcp_user_timeout(int fd, int milliseconds) {
 #if GREPVINE_LINUX
-    unsigned value = (unsigned)milliseconds;
-    int code = setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &value, sizeof value);
+    int code = setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &milliseconds, sizeof milliseconds);
     return code < 0 ? -errno : 0;
 #else
     (void)fd;

@@ -8,13 +8,8 @@ static inline int grepvine_deflate_init(z_stream *stream, int level) {
     return deflateInit2(stream, level, Z_DEFLATED, 15, 8, Z_DEFAULT_STRATEGY);
 }
 
-static inline int grepvine_inflate_init(z_stream *stream) {
+// Accepts either only the gzip format (RFC 1952) or only the zlib format.
+static inline int grepvine_inflate_init(z_stream *stream, _Bool is_gzip) {
     memset(stream, 0, sizeof *stream);
-    return inflateInit2(stream, 15);
-}
-
-// Accepts only the gzip format (RFC 1952).
-static inline int grepvine_gunzip_init(z_stream *stream) {
-    memset(stream, 0, sizeof *stream);
-    return inflateInit2(stream, 16 + 15);
+    return inflateInit2(stream, is_gzip ? 16 + 15 : 15);
 }

@@ -43,20 +43,18 @@ package struct DecompressedStream {
     private mutating func run(
         _ input: UnsafeRawBufferPointer, _ limit: Int,
         step: (UnsafeRawBufferPointer, UnsafeMutablePointer<UInt8>) -> Step
-    ) {
+    ) -> End {
         let buffer = UnsafeMutablePointer<UInt8>.allocate(capacity: Self.bufferSize)
         defer { buffer.deallocate() }
-        var reason: End?
-        while reason == nil {
+        while true {
             let result = step(UnsafeRawBufferPointer(rebasing: input[consumed...]), buffer)
             let kept = min(result.produced, limit - output.count)
             output += UnsafeBufferPointer(start: buffer, count: kept)
             consumed += result.consumed
-            let isStuck = result.consumed == 0 && result.produced == 0
-            reason =
-                kept < result.produced ? .limitReached : result.end ?? (isStuck ? .truncated : nil)
+            if kept < result.produced { return .limitReached }
+            if let end = result.end { return end }
+            if result.consumed == 0, result.produced == 0 { return .truncated }
         }
-        end = reason ?? end
     }
 
     private mutating func decodeDeflate(_ input: UnsafeRawBufferPointer, isGzip: Bool, _ limit: Int)
@@ -64,10 +62,9 @@ package struct DecompressedStream {
         // zlib remembers the address of the stream.
         let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
         defer { stream.deallocate() }
-        guard (isGzip ? grepvine_gunzip_init(stream) : grepvine_inflate_init(stream)) == Z_OK
-        else { return }
+        guard grepvine_inflate_init(stream, isGzip) == Z_OK else { return }
         defer { inflateEnd(stream) }
-        run(input, limit) { rest, buffer in
+        end = run(input, limit) { rest, buffer in
             let available = UInt32(clamping: rest.count)
             stream.pointee.next_in = .init(
                 mutating: rest.assumingMemoryBound(to: UInt8.self).baseAddress)
@@ -87,7 +84,7 @@ package struct DecompressedStream {
     private mutating func decodeZstd(_ input: UnsafeRawBufferPointer, _ limit: Int) {
         guard let context = Self.exchangeIdleContext(for: nil) ?? ZSTD_createDCtx() else { return }
         ZSTD_DCtx_reset(context, ZSTD_reset_session_only)
-        run(input, limit) { rest, buffer in
+        end = run(input, limit) { rest, buffer in
             var source = ZSTD_inBuffer(src: rest.baseAddress, size: rest.count, pos: 0)
             var target = ZSTD_outBuffer(dst: buffer, size: Self.bufferSize, pos: 0)
             let status = ZSTD_decompressStream(context, &target, &source)
@@ -110,7 +107,7 @@ package struct DecompressedStream {
         var context: OpaquePointer?
         guard LZ4F_createDecompressionContext(&context, UInt32(LZ4F_VERSION)) == 0 else { return }
         defer { LZ4F_freeDecompressionContext(context) }
-        run(input, limit) { rest, buffer in
+        end = run(input, limit) { rest, buffer in
             var (consumed, produced) = (rest.count, Self.bufferSize)
             let status = LZ4F_decompress(
                 context, buffer, &produced, rest.baseAddress, &consumed, nil)

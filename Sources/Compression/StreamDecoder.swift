@@ -25,7 +25,7 @@ package final class StreamDecoder {
     package init(_ coding: Coding) {
         self.coding = coding
         zstd = coding == .zstd ? ZSTD_createDCtx() : nil
-        let code = grepvine_gunzip_init(stream)
+        let code = grepvine_inflate_init(stream, true)
         precondition(code == Z_OK, "inflateInit2: \(code)")
         // RFC 9659 limits the window to 8 MiB.
         if let zstd { ZSTD_DCtx_setParameter(zstd, ZSTD_d_windowLogMax, 23) }

@@ -7,7 +7,7 @@ extension CommandReply {
     package static let maxSize = 256 << 20
 
     static func tooLarge(_ limit: Int) -> CommandFailure {
-        CommandFailure(text: "ERR reply exceeds the limit of \(limit) bytes")
+        CommandFailure.error("ERR reply exceeds the limit of \(limit) bytes")
     }
 
     /// Throws if the reply is an aggregate that exceeds the limit. RESP adds at least six bytes to

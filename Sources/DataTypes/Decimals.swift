@@ -55,7 +55,7 @@ extension Double {
             return
         }
         guard (1...512).contains(text.count),
-            text.allSatisfy(Self.isDecimalCharacter),
+            text.allSatisfy({ (48...57).contains($0) || "+-.eE".utf8.contains($0) }),
             let number = Double(String(decoding: text, as: UTF8.self)), number.isFinite
         else { return nil }
         self = number
@@ -73,23 +73,14 @@ extension Double {
         }
         self = Double(number)
     }
-
-    private static func isDecimalCharacter(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "+"), UInt8(ascii: "-"),
-            UInt8(ascii: "."), UInt8(ascii: "e"), UInt8(ascii: "E"):
-            true
-        default: false
-        }
-    }
 }
 
 /// A decimal fixed-point number for INCRBYFLOAT and HINCRBYFLOAT. Applications use these commands
 /// for money, so 0.1 + 0.2 must be exactly 0.3.
 struct FixedPointDecimal {
-    private var digits: Int64
+    private var digits: Int64 = 0
     /// The number of digits after the decimal point.
-    private var scale: Int
+    private var scale = 0
 
     /// The maximum number of fractional digits, the same as Redis prints.
     private static let maxScale = 17
@@ -97,7 +88,6 @@ struct FixedPointDecimal {
     /// Returns nil if the text is not a number, or its digits do not fit into an `Int64` or exceed
     /// `maxScale`.
     init?(_ text: [UInt8]) {
-        (digits, scale) = (0, 0)
         var isFraction = false
         var rest = text[...]
         let isNegative = rest.first == UInt8(ascii: "-")

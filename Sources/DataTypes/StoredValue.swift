@@ -99,12 +99,6 @@ package struct StoredValue: Sendable {
         default: encoded.count
         }
     }
-
-    /// Returns whether the encoded value exceeds `limit` bytes, avoiding encoding it where
-    /// possible.
-    func isLarger(than limit: Int) -> Bool {
-        sizeBound > limit && bytes.count > limit
-    }
 }
 
 extension StoredValue? {

@@ -43,20 +43,16 @@ package struct PrefixRules: Sendable {
         position(for: key).flatMap { entries[$0].ttl }
     }
 
-    package func ttl(for key: GrepvineKey) -> Duration? { ttl(for: key.bytes) }
-
     /// Returns the schema that a document must satisfy; nil if any value is accepted.
     package func schema(for key: some Collection<UInt8>) -> DocumentSchema? {
         position(for: key).flatMap { entries[$0].schema }
     }
 
-    package func schema(for key: GrepvineKey) -> DocumentSchema? { schema(for: key.bytes) }
-
     /// Returns the properties that apply to a key, including the inherited ones.
     package func rule(for key: GrepvineKey) -> PrefixRule {
         PrefixRule(
-            lifetime: ttl(for: key).map { .limited($0) },
-            validation: schema(for: key).map { .schema($0.text) })
+            lifetime: ttl(for: key.bytes).map { .limited($0) },
+            validation: schema(for: key.bytes).map { .schema($0.text) })
     }
 
     /// Returns the entry with the longest prefix of `key`. Every prefix of the key is also a prefix

@@ -77,8 +77,6 @@ package struct JSONWriter {
     /// Returns `string` escaped and in quotes.
     package static func quoted(_ string: String) -> String { text { $0.value(string) } }
 
-    private init(layout: Layout) { self.layout = layout }
-
     package mutating func object(_ members: (inout JSONWriter) -> Void) {
         open(UInt8(ascii: "{"))
         members(&self)

@@ -116,7 +116,7 @@ struct AtomicCommandTests {
             "set new EX", "set new EX 0", "set new EX -1", "set new PX 9223372036854775807",
             "set new EX 9223372036854775807", "set new IFEQ", "set new FOO", "expire 1 NX GT",
             "expire 1 GT LT", "expire 1 SOON", "expire x", "getex EX", "getex PERSIST 1",
-            "setrange -1 x",
+            "getex EX 1 EX", "getex EX 1 PX 2", "getex EX 1 PERSIST", "setrange -1 x",
             "setrange 4000000000 x", "setrange 99 xx", "getrange 0", "nonsense",
         ])
     func badOptions(_ command: String) {
@@ -137,6 +137,8 @@ struct AtomicCommandTests {
             ("expireat 2000", .integer(1), 2_000_000),
             ("pexpireat 1000001", .integer(1), 1_000_001),
             ("persist", .integer(0), nil), ("getex PX 5", .text("old"), 1_000_005),
+            ("getex EX 1 EX 20", .text("old"), 1_020_000),
+            ("getex PERSIST PERSIST", .text("old"), nil),
             ("set new EX 1 EX 2", .ok, 1_002_000), ("set new EX x EX 2", .ok, 1_002_000),
             ("set new EX 2", .ok, 1_002_000), ("setex 2 new", .ok, 1_002_000),
             ("psetex 2 new", .ok, 1_000_002), ("set new NX PX 30000", .null, nil),

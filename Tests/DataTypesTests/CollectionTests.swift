@@ -170,9 +170,6 @@ struct CollectionTests {
                 #expect(cached == reencoded && cached?.bytes == reencoded?.bytes)
                 let size = cached?.bytes.count ?? 0
                 #expect(cached?.sizeBound ?? 0 >= size)
-                #expect(
-                    cached?.isLarger(than: size) != true
-                        && cached?.isLarger(than: size - 1) != false)
             }
             #expect(changes > 20)
         }

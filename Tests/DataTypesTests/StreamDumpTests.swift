@@ -52,7 +52,7 @@ struct StreamDumpTests {
     func unusual() throws {
         #expect(try stream(StreamPayloads.idempotent).count == 3)
         let empty = try stream(StreamPayloads.empty)
-        #expect(empty.isEmpty && empty.groups.count == 1)
+        #expect(empty.count == 0 && empty.groups.count == 1)
         let wide = try entries(stream(StreamPayloads.wide))
         #expect(wide == ["1-5 a 1", "18446744073709551615-1 a 2"])
     }

@@ -38,12 +38,8 @@ package struct CollectionUpload: Sendable {
             slices = Self.split(ChunkIndex<NameHashSortKey>.sorted(text), to: partSize)
         }
         parts = [(.replace, slices.first ?? text[...])]
-        guard slices.count > 1 else { return }
-        guard type == .sortedSet else {
-            parts += slices.dropFirst().map { (.append, $0) }
-            return
-        }
-        parts += slices.dropFirst().map { (.appendByScore, $0) }
+        parts += slices.dropFirst().map { (type == .sortedSet ? .appendByScore : .append, $0) }
+        guard slices.count > 1, type == .sortedSet else { return }
         let byName = ChunkIndex<NameHashSortKey>.sorted(Array(text[slices[0].endIndex...]))
         parts += Self.split(byName, to: partSize).map { (.appendByName, $0) }
     }

@@ -51,8 +51,7 @@ extension StoredValue {
         // Commands on these types check the elements that they add.
         guard contentType != .chunkedList, !contentType.isChunkedTable else { return }
         let limit = context.maxValueSize
-        guard isLarger(than: limit) else { return }
-        let text = bytes
+        guard sizeBound > limit, case let text = bytes, text.count > limit else { return }
         guard contentType.isCollection, context.allowsChunks else {
             throw .tooLarge("the value", text.count, limit: limit)
         }

@@ -159,7 +159,10 @@ extension AtomicCommand {
     static func randomElements(_ type: GrepvineContentType) -> Handler {
         { (value, arguments, context) throws(CommandFailure) in
             let table = try TableValue(value, type, context)
-            let count = arguments.count > 1 ? try randomCount(arguments) : 1
+            let count = arguments.count > 1 ? try arguments.count(1) : 1
+            guard count >= -maxRandomCount else {
+                throw .error("ERR value is out of range, the minimum is \(-maxRandomCount)")
+            }
             let hasValues = arguments.count > 2
             if hasValues {
                 guard type != .set, arguments.count == 3,
@@ -181,14 +184,6 @@ extension AtomicCommand {
     /// The maximum number of random elements that a command such as HRANDFIELD returns for a
     /// negative count, which allows repeats.
     private static let maxRandomCount = 1 << 20
-
-    private static func randomCount(_ arguments: CommandArguments) throws(CommandFailure) -> Int {
-        let count = try arguments.count(1)
-        guard count >= -maxRandomCount else {
-            throw .error("ERR value is out of range, the minimum is \(-maxRandomCount)")
-        }
-        return count
-    }
 
     /// Returns `count` random indexes below `total`; a negative `count` allows repeats. The
     /// command's timestamp is the seed, so the result is the same on any node that executes the

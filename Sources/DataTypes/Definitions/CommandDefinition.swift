@@ -5,13 +5,6 @@ package import GrepvineDistCore
 ///
 /// This is a class so that a lookup copies only a reference.
 package final class CommandDefinition: Sendable {
-    /// Whether a command takes one key or a list of keys.
-    enum Keys {
-        case one
-        /// The command is applied to each key separately, and counts those that exist.
-        case multiple
-    }
-
     /// The position of a blocking command's timeout argument. A timeout of 0 blocks indefinitely.
     package enum BlockingTimeout: Hashable, Sendable {
         case never
@@ -105,33 +98,33 @@ package final class CommandDefinition: Sendable {
             route: route, handler: nil, transactionHandler: nil)
     }
 
-    /// Declares a command that reads the value of one key.
+    /// Declares a command that reads the value of one key. With `perKey`, it takes a list of keys,
+    /// is applied to each separately, and counts those that exist.
     static func reads(
-        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: Keys = .one,
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, perKey: Bool = false,
         traits: CommandTraits = [], access: KeyAccess = .read, route: Route? = nil,
         elements: ElementAccess? = nil, work: AtomicCommand.Work? = nil,
         _ handler: @escaping AtomicCommand.Handler
     ) -> CommandDefinition {
         CommandDefinition(
-            name, arity, group, summary, keys: KeySpec((1, keys == .one ? 1 : -1, 1)), write: false,
+            name, arity, group, summary, keys: KeySpec((1, perKey ? -1 : 1, 1)), write: false,
             traits: traits, access: (access, access), reach: nil, route: route, elements: elements,
             work: work, handler: handler,
-            transactionHandler: keys == .one ? nil : countKeys(deleting: false))
+            transactionHandler: perKey ? countKeys(deleting: false) : nil)
     }
 
-    /// Declares a command that can modify the value of one key.
+    /// Declares a command that can modify the value of one key. See `reads` for `perKey`.
     static func writes(
-        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: Keys = .one,
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, perKey: Bool = false,
         traits: CommandTraits = [], access: KeyAccess = .readWrite,
         reach: CommandAccess.Reach? = nil, route: Route? = nil, elements: ElementAccess? = nil,
         work: AtomicCommand.Work? = nil, _ handler: @escaping AtomicCommand.Handler
     ) -> CommandDefinition {
         CommandDefinition(
-            name, arity, group, summary, keys: KeySpec((1, keys == .one ? 1 : -1, 1)), write: true,
+            name, arity, group, summary, keys: KeySpec((1, perKey ? -1 : 1, 1)), write: true,
             traits: traits, access: (access, access), reach: reach, route: route,
             elements: elements, work: work, handler: handler,
-            transactionHandler: keys == .one
-                ? nil : countKeys(deleting: traits.contains(.deletesKey)))
+            transactionHandler: perKey ? countKeys(deleting: traits.contains(.deletesKey)) : nil)
     }
 
     /// Declares a command that runs as a transaction, usually on several keys.

@@ -84,7 +84,7 @@ extension AtomicCommand {
                 sum = try add(step, to: &field)
             } catch {
                 throw error.code == .notInteger
-                    ? CommandFailure(text: "ERR hash value is not an integer") : error
+                    ? CommandFailure.error("ERR hash value is not an integer") : error
             }
             try hash.set([CollectionElement(name, field?.bytes ?? [], expiry: old?.expiry)])
             return sum

@@ -254,12 +254,12 @@ extension CommandFailure {
             case .schema: .schemaViolation
             case .tooLarge: .tooLarge
             }
-        self.init(text: "ERR \(violation.code): \(violation.reason)", code)
+        self = .error("ERR \(violation.code): \(violation.reason)", code)
     }
 
     /// The error from reading the stored value, which has the wrong type if it is not JSON.
     fileprivate init(stored violation: SchemaViolation) {
         let text = "WRONGTYPE the value is not a JSON document: \(violation.reason)"
-        self = violation.kind == .invalidJSON ? Self(text: text, .wrongType) : Self(violation)
+        self = violation.kind == .invalidJSON ? .error(text, .wrongType) : Self(violation)
     }
 }

@@ -23,7 +23,7 @@ struct JSONPathArgument {
         if isLegacy, !text.hasPrefix(".") { segments = "." + segments }
         if text == "." || segments.hasPrefix(".[") { segments.removeFirst() }
         do { query = try type.init(commandPath: "$" + segments) } catch {
-            throw CommandFailure(text: "ERR invalid JSON path: \(error)")
+            throw .error("ERR invalid JSON path: \(error)")
         }
     }
 }

@@ -41,5 +41,5 @@ enum JSONSummand {
         }
     }
 
-    private static let overflow = CommandFailure(text: "ERR numeric overflow")
+    private static let overflow = CommandFailure.error("ERR numeric overflow")
 }

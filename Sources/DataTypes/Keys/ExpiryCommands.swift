@@ -118,12 +118,18 @@ extension AtomicCommand {
         let stored = try stringValue(value)
         guard arguments.count > 1 else { return reply(stored) }
         let option = try arguments.option(1)
+        // As in SET, the option may be repeated, and only its last argument is read.
+        let (count, width) = (arguments.count, option == "PERSIST" ? 1 : 2)
+        for index in stride(from: 1, to: count, by: width) {
+            guard index + width <= count, try arguments.option(index) == option else {
+                throw .syntax
+            }
+        }
         switch option {
-        case "PERSIST" where arguments.count == 2: value?.expiry = nil
+        case "PERSIST": value?.expiry = nil
         case "EX", "PX", "EXAT", "PXAT":
-            guard arguments.count == 3 else { throw .syntax }
             let time = try ExpiryArgument.time(
-                option, try arguments.integer(2), context.now, command: "getex")
+                option, try arguments.integer(count - 1), context.now, command: "getex")
             if time <= context.now { value = nil } else { value?.expiry = time }
         default: throw .syntax
         }

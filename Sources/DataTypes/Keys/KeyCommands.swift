@@ -93,7 +93,7 @@ extension TransactionContext {
         return true
     }
 
-    private static let noSuchKey = CommandFailure(text: "ERR no such key")
+    private static let noSuchKey = CommandFailure.error("ERR no such key")
 
     private static func move(_ transaction: inout TransactionContext, _ arguments: CommandArguments)
         throws(CommandFailure)

@@ -45,24 +45,20 @@ extension AtomicCommand {
         guard value == nil || isReplacing else {
             throw .error("BUSYKEY Target key name already exists.")
         }
-        var restored: StoredValue?
+        var restored: StoredValue
         let payload = try arguments.copy(2)
         do throws(RedisDump.DecodingError) {
             restored = try RedisDump.decode(payload, maxSize: maxRestoredSize)
         } catch {
-            throw CommandFailure(text: error.text)
-        }
-        if restored?.contentType == .hash {
-            restored = restored?.unexpired(at: context.now)
+            throw .error(error.text)
         }
         if ttl > 0 {
             let time = isAbsolute ? 0 : context.now.milliseconds
             let (sum, overflow) = time.addingReportingOverflow(ttl)
             guard !overflow else { throw .error("ERR Invalid TTL value, must be >= 0") }
-            restored?.expiry = GrepvineTime(milliseconds: sum)
+            restored.expiry = GrepvineTime(milliseconds: sum)
         }
-        let isExpired = restored?.expiry.map { $0 <= context.now } ?? false
-        value = isExpired ? nil : restored
+        value = restored.unexpired(at: context.now)
         return .ok
     }
 }

@@ -72,11 +72,6 @@ package struct RedisDump {
     private var decompressedSize = 0
     private var isTooLarge = false
 
-    private init(_ bytes: ArraySlice<UInt8>, maxSize: Int) {
-        reader = ByteReader(bytes)
-        self.maxSize = maxSize
-    }
-
     /// Returns the DUMP payload for a value, or nil for a stream.
     static func encoded(_ value: StoredValue) -> [UInt8]? {
         var bytes = ByteWriter(capacity: value.bytes.count + 32)
@@ -140,7 +135,7 @@ package struct RedisDump {
             throw .wrongChecksum
         }
         guard let kind = ObjectType(rawValue: bytes[0]) else { throw .unsupportedType(bytes[0]) }
-        var dump = RedisDump(bytes[1..<bytes.count - 10], maxSize: maxSize)
+        var dump = RedisDump(reader: ByteReader(bytes[1..<bytes.count - 10]), maxSize: maxSize)
         guard let value = dump.value(kind), dump.reader.remaining == 0 else {
             throw dump.isTooLarge ? .tooLarge(limit: maxSize) : .malformed
         }
@@ -272,11 +267,9 @@ package struct RedisDump {
             guard let container = kind == .quicklist ? 2 : length(), (1...2).contains(container),
                 let node = string()
             else { return nil }
+            let unpack = kind == .quicklist ? Ziplist.elements : Listpack.elements
             let isPlain = container == 1
-            let parts =
-                isPlain
-                ? [node] : kind == .quicklist ? Ziplist.elements(node) : Listpack.elements(node)
-            guard let parts else { return nil }
+            guard let parts = isPlain ? [node] : unpack(node) else { return nil }
             text += CollectionTextCodec.encode(parts.map { CollectionElement($0) })
             guard allows(size: text.count) else { return nil }
         }
@@ -294,37 +287,24 @@ package struct RedisDump {
     mutating func length() -> Int? { number().flatMap { Int(exactly: $0) } }
 
     /// Reads a number that is encoded like a length, but may use all 64 bits.
-    mutating func number() -> UInt64? {
-        guard case .number(let number)? = lengthPrefix() else { return nil }
-        return number
-    }
+    mutating func number() -> UInt64? { reader.readUInt8().flatMap { number(startingWith: $0) } }
 
-    private enum LengthPrefix {
-        case number(UInt64)
-        /// A special string encoding: 0 to 2 for integers, 3 for LZF compression.
-        case specialEncoding(UInt8)
-    }
-
-    private mutating func lengthPrefix() -> LengthPrefix? {
-        guard let first = reader.readUInt8() else { return nil }
-        switch first >> 6 {
-        case 0: return .number(UInt64(first & 63))
-        case 1: return reader.readUInt8().map { .number(UInt64(first & 63) << 8 | UInt64($0)) }
-        case 2 where first == 0x80:
-            return reader.readUInt32().map { .number(UInt64($0.byteSwapped)) }
-        case 2 where first == 0x81: return reader.readUInt64().map { .number($0.byteSwapped) }
-        case 3: return .specialEncoding(first & 63)
-        default: return nil
+    private mutating func number(startingWith first: UInt8) -> UInt64? {
+        switch first {
+        case 0..<0x40: UInt64(first)
+        case 0x40..<0x80: reader.readUInt8().map { UInt64(first & 63) << 8 | UInt64($0) }
+        case 0x80: reader.readUInt32().map { UInt64($0.byteSwapped) }
+        case 0x81: reader.readUInt64()?.byteSwapped
+        default: nil
         }
     }
 
+    /// Reads a string, which is stored with its length, as an integer, or compressed with LZF.
     mutating func string() -> [UInt8]? {
-        switch lengthPrefix() {
-        case .number(let count)?: return reader.read(count: Int(clamping: count)).map { Array($0) }
-        case .specialEncoding(0)?: return reader.integer(bytes: 1)
-        case .specialEncoding(1)?: return reader.integer(bytes: 2)
-        case .specialEncoding(2)?: return reader.integer(bytes: 4)
-        case .specialEncoding(3)?:
+        guard let first = reader.readUInt8() else { return nil }
+        switch first {
+        case 0xc0...0xc2: return reader.integer(bytes: 1 << Int(first - 0xc0))
+        case 0xc3:
             guard let compressed = length(), let count = length(), compressed <= reader.remaining,
                 let bytes = reader.read(count: compressed)
             else { return nil }
@@ -333,7 +313,9 @@ package struct RedisDump {
             guard !isTooLarge else { return nil }
             decompressedSize += count
             return LZF.decompress(bytes, to: count)
-        default: return nil
+        default:
+            guard let count = number(startingWith: first) else { return nil }
+            return reader.read(count: Int(clamping: count)).map { Array($0) }
         }
     }
 }

@@ -51,9 +51,7 @@ struct SetOperationOptions {
 }
 
 extension TransactionContext {
-    static let setCommands: [CommandDefinition] = setMoves + setOperations
-
-    private static let setMoves: [CommandDefinition] =
+    static let setCommands: [CommandDefinition] =
         [
             .multiKey(
                 "smove", 4, (1, 2, 1), "set", "Moves a member from one set to another.",
@@ -71,7 +69,7 @@ extension TransactionContext {
                 try transaction.add(moved: member, to: try arguments.copy(2), with: "sadd")
                 return reply
             }
-        ]
+        ] + setOperations
 
     private static let setOperations: [CommandDefinition] =
         [

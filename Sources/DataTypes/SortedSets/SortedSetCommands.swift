@@ -9,12 +9,9 @@ struct ScoredMember: Equatable, Sendable {
         let integer = score > 0 && score < 1e15 ? Int64(exactly: score) : nil
         return CollectionElement(member, integer?.decimal ?? Array(score.shortestText.utf8))
     }
+}
 
-    init(member: [UInt8], score: Double) {
-        self.member = member
-        self.score = score
-    }
-
+extension ScoredMember {
     /// The member of a set, which has no score, gets 1.
     init(_ element: CollectionElement) {
         let score = element.value.map { AtomicCommand.parseDouble($0) ?? 0 }
@@ -116,9 +113,7 @@ enum MemberRange {
 
 extension AtomicCommand {
     /// The single-key sorted set commands. Members are stored in score order.
-    static let sortedSetCommands: [CommandDefinition] = sortedSetWrites + sortedSetReads
-
-    private static let sortedSetWrites: [CommandDefinition] = [
+    static let sortedSetCommands: [CommandDefinition] = [
         .writes(
             "zadd", -4, "sortedset", "Adds members to a sorted set, or updates their scores.",
             traits: [.fast, .keyspaceEvent], access: .write
@@ -140,9 +135,6 @@ extension AtomicCommand {
         removeRange("zremrangebylex", "a lexicographical range", by: .name),
         pop("zpopmin", "Removes and returns the members with the lowest scores.", highest: false),
         pop("zpopmax", "Removes and returns the members with the highest scores.", highest: true),
-    ]
-
-    private static let sortedSetReads: [CommandDefinition] = [
         .reads(
             "zscore", 3, "sortedset", "Returns the score of a sorted set member.", traits: .fast
         ) {

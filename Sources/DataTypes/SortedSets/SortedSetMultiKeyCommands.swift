@@ -3,8 +3,6 @@ import GrepvineDistCore
 /// The multi-key sorted set commands, along with SINTERCARD, LMPOP and BLMPOP, which share their
 /// implementations.
 extension TransactionContext {
-    static let sortedSetCommands: [CommandDefinition] = sortedSetOperations + otherSortedSetCommands
-
     private static let sortedSetOperations: [CommandDefinition] =
         [
             ("zunion", .union, "Computes the union of sorted sets."),
@@ -40,8 +38,8 @@ extension TransactionContext {
             ]
         }
 
-    private static let otherSortedSetCommands: [CommandDefinition] =
-        [
+    static let sortedSetCommands: [CommandDefinition] =
+        sortedSetOperations + [
             intersectionCardinality("zintercard", "sortedset"),
             intersectionCardinality("sintercard", "set"),
             .multiKey(

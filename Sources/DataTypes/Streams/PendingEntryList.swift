@@ -34,7 +34,7 @@ struct PendingEntry: Equatable, Sendable {
 /// (docs/design/data-types.md). The newest lines are stored under the stream's own key, and older
 /// ones in chunks.
 ///
-/// A method that needs a chunk that is not loaded throws a `CommandFailure` with `missingChunks`.
+/// A method that needs a chunk that is not loaded throws `CommandFailure.missingInput`.
 struct PendingEntryList: Equatable, Sendable {
     /// The entry to store under an ID, or nil to remove the ID.
     typealias Change = (id: StreamID, entry: PendingEntry?)

@@ -88,8 +88,8 @@ extension AtomicCommand {
             entries(reversed: true)),
     ]
 
-    static let invalidEntryID = CommandFailure(
-        text: "ERR Invalid stream ID specified as stream command argument")
+    static let invalidEntryID = CommandFailure.error(
+        "ERR Invalid stream ID specified as stream command argument")
 
     static func entryID(_ text: [UInt8]) throws(CommandFailure) -> StreamID {
         guard let id = StreamID(text) else { throw invalidEntryID }
@@ -142,8 +142,8 @@ extension AtomicCommand {
         return .bytes(id.text)
     }
 
-    private static let exhausted = CommandFailure(
-        text: "ERR The stream has exhausted the last possible ID, unable to add more items")
+    private static let exhausted = CommandFailure.error(
+        "ERR The stream has exhausted the last possible ID, unable to add more items")
 
     /// Resolves the ID argument of XADD: `*` for the current time, `5-*` for the next sequence
     /// number at time 5, or an explicit ID.

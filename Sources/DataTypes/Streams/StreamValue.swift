@@ -97,10 +97,9 @@ struct StreamValue: Equatable, Sendable {
 
         var line: [UInt8] { CollectionTextCodec.line(CollectionElement(id.text, text)) }
 
-        private var fields: [[UInt8]] { CollectionTextCodec.decode(text).map(\.name) }
-
         var reply: CommandReply {
-            .array([.bytes(id.text), .array(fields.map { .bytes($0) })])
+            let fields = CollectionTextCodec.decode(text)
+            return .array([.bytes(id.text), .array(fields.map { .bytes($0.name) })])
         }
     }
 
@@ -199,8 +198,7 @@ struct StreamValue: Equatable, Sendable {
     /// Stores the stream in `value`. Unlike other collections, a stream survives the deletion of
     /// its last entry, so that IDs are never reused.
     func store(in value: inout StoredValue?) {
-        let isNew = value == nil && isEmpty && groups.isEmpty && lastID == .lowest
-        value.replace(with: isNew ? nil : .stream(self), hasChunks ? .chunkedStream : .stream)
+        value.replace(with: .stream(self), hasChunks ? .chunkedStream : .stream)
     }
 
     /// The ID of the newest entry that is not in a chunk, or nil if there is no such entry.
@@ -269,8 +267,6 @@ extension StreamValue {
         static func == (remaining: Self, right: Self) -> Bool { true }
     }
 
-    var isEmpty: Bool { lines.isEmpty && chunkIndex.chunks.isEmpty }
-
     var count: Int { CollectionTextCodec.count(lines) + chunkIndex.elements - trimmedInFirstChunk }
 
     /// The index of the stream's last part. A stream's parts are its chunks, followed by the newest
@@ -320,9 +316,7 @@ extension StreamValue {
     /// together.
     func prepare(_ ids: some Sequence<StreamID>) throws(CommandFailure) {
         guard !chunkIndex.chunks.isEmpty else { return }
-        var loadedChunks = LoadedChunks(loadedChunks.known)
-        for part in Set(ids.map { part(of: $0) }).sorted() { _ = text(of: part, &loadedChunks) }
-        try loadedChunks.requireLoaded()
+        try chunkIndex.prepare(Set(ids.map { part(of: $0) }).sorted(), loadedChunks.known)
     }
 
     // MARK: Reading
@@ -479,9 +473,7 @@ extension StreamValue {
 
     /// Removes the trimmed entries from the first chunk, if that is loaded or unstored.
     mutating func dropTrimmedEntries() {
-        var loadedChunks = LoadedChunks(loadedChunks.known)
-        let text = text(of: 0, &loadedChunks)
-        guard loadedChunks.isComplete else { return }
+        guard let text = try? text(of: 0) else { return }
         chunkIndex.set(0, to: text)
         trimmedInFirstChunk = 0
     }

@@ -18,7 +18,7 @@ extension AtomicCommand {
         .reads("getrange", 4, "string", "Returns a substring of a string value.", range),
         .reads("substr", 4, "string", "An alias of GETRANGE.", range),
         .reads(
-            "exists", -2, "generic", "Returns how many of the given keys exist.", keys: .multiple,
+            "exists", -2, "generic", "Returns how many of the given keys exist.", perKey: true,
             traits: .fast, access: [], route: .existence
         ) {
             (value, _, _) throws(CommandFailure) in .flag(value != nil)
@@ -72,10 +72,10 @@ extension AtomicCommand {
         },
         .writes(
             "del", -2, "generic", "Deletes keys. Each key is deleted independently.",
-            keys: .multiple, traits: [.removes, .deletesKey, .blind, .conditionalRequest],
+            perKey: true, traits: [.removes, .deletesKey, .blind, .conditionalRequest],
             access: .write, route: .delete, delete),
         .writes(
-            "unlink", -2, "generic", "An alias of DEL.", keys: .multiple,
+            "unlink", -2, "generic", "An alias of DEL.", perKey: true,
             traits: [.fast, .removes, .deletesKey, .blind], access: .write, route: .delete, delete),
         .writes(
             "delifeq", 3, "string", "Deletes a key only if it holds the given string.",
@@ -208,8 +208,7 @@ extension AtomicCommand {
             }
         let old = returnsOld ? reply(try stringValue(value)) : .null
         // Later commands of the same round or transaction must not find an expired value.
-        let hasExpired = new.expiry.map { $0 <= context.now } ?? false
-        if isConditionMet { value = hasExpired ? nil : new }
+        if isConditionMet { value = new.unexpired(at: context.now) }
         return returnsOld ? old : isConditionMet ? .ok : .null
     }
 

@@ -437,7 +437,7 @@ extension TransactionContext {
     /// The bytes of text that take about as long to process as one element of a collection.
     static let bytesPerInput = 256
     private static let timePerInput = Duration.nanoseconds(500)
-    private static let outOfTime = CommandFailure(text: "ERR the command would take too long")
+    private static let outOfTime = CommandFailure.error("ERR the command would take too long")
 
     /// Declares the keys whose entire values the command will process, and counts their elements
     /// before any chunk is loaded. Each existing key counts as at least `minCount`.

@@ -108,17 +108,15 @@ struct PythonObjects {
             try graph.charge(8 * value.count)
             for slot in stride(from: value.start, to: value.range.upperBound, by: 2) {
                 let (name, member) = (graph[graph[slot: slot]], graph[graph[slot: slot + 1]])
-                if !graph.begins(name, with: "__") {
-                    graph.stack.append(graph[slot: slot])
-                    graph.stack.append(graph[slot: slot + 1])
-                } else if member.kind == .map {
-                    try graph.pushItems(of: member)
-                } else if member.kind != .null, !graph.spells(name, "__pydantic_fields_set__"),
-                    !graph.spells(name, "__fields_set__")
-                {
-                    graph.stack.append(graph[slot: slot])
-                    graph.stack.append(graph[slot: slot + 1])
+                if graph.begins(name, with: "__") {
+                    if member.kind == .map { try graph.pushItems(of: member) }
+                    guard member.kind != .map, member.kind != .null,
+                        !graph.spells(name, "__pydantic_fields_set__"),
+                        !graph.spells(name, "__fields_set__")
+                    else { continue }
                 }
+                graph.stack.append(graph[slot: slot])
+                graph.stack.append(graph[slot: slot + 1])
             }
         } else if value.kind == .array, value.count == 2,
             case (let dictionary, let slots) = (

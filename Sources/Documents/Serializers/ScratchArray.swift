@@ -34,14 +34,6 @@
         count &+= 1
     }
 
-    /// Appends elements that lie outside this array.
-    @inline(__always)
-    mutating func append(contentsOf other: UnsafeBufferPointer<Element>) {
-        guard let start = other.baseAddress else { return }
-        unsafe reserve(other.count).initialize(from: start, count: other.count)
-        count &+= other.count
-    }
-
     mutating func append(repeating element: Element, count added: Int) {
         unsafe reserve(added).initialize(repeating: element, count: added)
         count += added
@@ -93,9 +85,13 @@ extension ScratchArray<UInt8> {
     @inline(__always)
     mutating func append(ascii character: Unicode.Scalar) { append(UInt8(ascii: character)) }
 
+    /// Appends bytes that lie outside this array.
     @inline(__always)
     mutating func append(raw bytes: UnsafeRawBufferPointer) {
-        unsafe append(contentsOf: bytes.assumingMemoryBound(to: UInt8.self))
+        guard let start = bytes.baseAddress else { return }
+        unsafe UnsafeMutableRawPointer(reserve(bytes.count)).copyMemory(
+            from: start, byteCount: bytes.count)
+        count &+= bytes.count
     }
 
     mutating func append(text: String) {

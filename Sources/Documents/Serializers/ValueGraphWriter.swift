@@ -203,7 +203,7 @@ struct ValueGraphWriter: ~Copyable {
         Base64.append(unsafe Array(bytes), to: &base64)
         output.append(ascii: "\"")
         annotations.binary.append(output.count..<output.count + base64.count)
-        unsafe base64.withUnsafeBufferPointer { unsafe output.append(contentsOf: $0) }
+        unsafe base64.withUnsafeBytes { unsafe output.append(raw: $0) }
         output.append(ascii: "\"")
     }
 

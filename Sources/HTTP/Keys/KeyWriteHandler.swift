@@ -73,7 +73,7 @@ struct KeyWriteHandler: HTTPHandler {
         let plan = DocumentPlan(
             type: requestedType, expiration: requestedExpiration,
             inheritedType: old?.contentType ?? .bytes, isEdit: isEdit,
-            rule: (rules.ttl(for: key), rules.schema(for: key)))
+            rule: (rules.ttl(for: key.bytes), rules.schema(for: key.bytes)))
         var value = call.body
         do throws(SchemaViolation) {
             value = try plan.check(value) ?? value

@@ -18,8 +18,8 @@ package final class AuthenticatedCipher {
     }
 
     deinit {
-        grepvine_gcm_free(encryptContext)
-        grepvine_gcm_free(decryptContext)
+        EVP_CIPHER_CTX_free(encryptContext)
+        EVP_CIPHER_CTX_free(decryptContext)
     }
 
     /// Encrypts `message` in place. The layout is `associatedLength` bytes of associated data

@@ -71,7 +71,7 @@ package final class BodyDecompressor {
 
     package init() {
         stream = .allocate(capacity: 1)
-        let code = grepvine_inflate_init(stream)
+        let code = grepvine_inflate_init(stream, false)
         precondition(code == Z_OK, "inflateInit2: \(code)")
     }
 

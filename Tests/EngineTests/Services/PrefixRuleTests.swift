@@ -40,8 +40,8 @@ struct PrefixRuleTests {
         try set("logs/raw/", PrefixRule(lifetime: .unlimited, validation: .anyValue))
         try set("\u{e9}", PrefixRule(lifetime: .limited(.seconds(3))))
         let rules = PrefixRules(topology.settings)
-        #expect(rules.ttl(for: GrepvineKey(key)) == seconds.map { .seconds($0) })
-        #expect(rules.schema(for: GrepvineKey(key))?.text == schema)
+        #expect(rules.ttl(for: GrepvineKey(key).bytes) == seconds.map { .seconds($0) })
+        #expect(rules.schema(for: GrepvineKey(key).bytes)?.text == schema)
     }
 
     @Test("a repeated change makes no new topology, and clients receive no rules")
@@ -77,7 +77,7 @@ struct PrefixRuleTests {
         var settings = ClusterSettings()
         settings.rules = ["61": "\n{\"not\":false}", "62": "malformed"]
         for key: GrepvineKey in ["a", "b"] {
-            let schema = try #require(PrefixRules(settings).schema(for: key))
+            let schema = try #require(PrefixRules(settings).schema(for: key.bytes))
             #expect(throws: SchemaViolation.self) { try schema.apply(to: Array("{}".utf8)) }
         }
     }

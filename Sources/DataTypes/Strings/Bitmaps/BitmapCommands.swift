@@ -64,8 +64,7 @@ extension AtomicCommand {
                     throw .error("ERR BITFIELD_RO only supports the GET subcommand")
                 }
             }
-            var copy = value
-            return try bitField(&copy, arguments, context)
+            return try bitField(&value, arguments, context)
         },
     ]
 

@@ -15,9 +15,7 @@ struct HyperLogLog {
     /// Maximum size of the sparse encoding, in bytes.
     private static let maxSparseSize = 3000
 
-    private(set) var registers: [UInt8]
-
-    init() { registers = Array(repeating: 0, count: Self.registerCount) }
+    private(set) var registers = [UInt8](repeating: 0, count: Self.registerCount)
 
     /// Adds an element. Returns true if a register changed, and so the estimate may have changed.
     mutating func add(_ element: [UInt8]) -> Bool {
@@ -129,10 +127,8 @@ extension HyperLogLog {
                 length = (code & 63) << 8 + Int(runs[index]) + 1
             }
             guard register + length <= Self.registerCount else { return false }
-            for _ in 0..<length {
-                registers[register] = value
-                register += 1
-            }
+            for position in register..<register + length { registers[position] = value }
+            register += length
             index += 1
         }
         return register == Self.registerCount
