@@ -182,16 +182,12 @@ struct DisposableScenarioTests {
 
     @Test("random splits and restarts find a lease that is renewed wrongly (M7)")
     func findsPlantedBug() {
-        var options = SimulationOptions()
-        options.plantedBug = .renewedLease
-        let seeds = (1000...4000 as ClosedRange<UInt64>).lazy.filter {
+        let seeds = (1000...4000 as ClosedRange<UInt64>).filter {
             SimulationPlan(seed: $0).splitsCache && SimulationPlan(seed: $0).nodes == 5
         }
         #expect(
-            seeds.contains { seed in
-                Simulation.run(seed: seed, options: options).violations.contains {
-                    $0.contains("stale read")
-                }
+            SeedSearch.detects(.renewedLease, lastFoundAt: 1000, among: seeds) {
+                $0.contains("stale read")
             })
     }
 
