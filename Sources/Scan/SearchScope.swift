@@ -43,7 +43,10 @@ final class SearchScope {
         selector = DocumentSelector(task.query)
         (partitions, time, order) = (task.partitions, task.time, task.query.order)
         positions = [task.position, task.after].compactMap { $0 }
-        (knowsRanks, coversWitnesses) = (!task.query.sortsByField, !task.query.needsHolders)
+        knowsRanks = !task.query.sortsByField
+        // A confirmation keeps a listed key whose newer version is a witness.
+        coversWitnesses =
+            task.newerVersions == nil ? !task.query.needsHolders : task.query.listsKeys
         admitsWholePrefix = positions.isEmpty && selector.admitsWholePrefix
         isUnfiltered = admitsWholePrefix && task.query.keyPrefix.isEmpty
     }

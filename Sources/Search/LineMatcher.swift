@@ -698,11 +698,14 @@ extension GrepQuery {
             && !filter.examinesContent
     }
 
-    /// Whether the query skips witnesses, and so is incomplete without their values (rule G6). Only
-    /// a listing does not, unless it asks all owners at QUORUM, as an export or a backup does.
+    /// Whether the query selects every document and reads no value, so that a witness can be a hit.
+    package var listsKeys: Bool {
+        selectsEveryDocument && !decodesValues && binary == .text && timeField == nil
+    }
+
+    /// Whether a scan skips witnesses, and is incomplete without their values (rule G6). That of a
+    /// listing does so only if it asks all owners at QUORUM, as an export or a backup does.
     package var needsHolders: Bool {
-        let listsKeys =
-            selectsEveryDocument && !decodesValues && binary == .text && timeField == nil
-        return !listsKeys || consistency == .quorum && options.searchesAllOwners
+        !listsKeys || consistency == .quorum && options.searchesAllOwners
     }
 }

@@ -316,7 +316,9 @@ extension StreamValue {
     /// together.
     func prepare(_ ids: some Sequence<StreamID>) throws(CommandFailure) {
         guard !chunkIndex.chunks.isEmpty else { return }
-        try chunkIndex.prepare(Set(ids.map { part(of: $0) }).sorted(), loadedChunks.known)
+        var loadedChunks = LoadedChunks(loadedChunks.known)
+        for part in Set(ids.map { part(of: $0) }).sorted() { _ = text(of: part, &loadedChunks) }
+        try loadedChunks.requireLoaded()
     }
 
     // MARK: Reading
@@ -473,7 +475,9 @@ extension StreamValue {
 
     /// Removes the trimmed entries from the first chunk, if that is loaded or unstored.
     mutating func dropTrimmedEntries() {
-        guard let text = try? text(of: 0) else { return }
+        var loadedChunks = LoadedChunks(loadedChunks.known)
+        let text = text(of: 0, &loadedChunks)
+        guard loadedChunks.isComplete else { return }
         chunkIndex.set(0, to: text)
         trimmedInFirstChunk = 0
     }

@@ -84,8 +84,15 @@ package struct ClusterSettings: Hashable, Sendable {
 // The encodings of these types in a topology, which also determine its digest. Every move
 // sends a topology, so the moves are encoded without a `WireLayout`, by specialised code.
 
-extension PartitionMove: WireStruct {
-    package static let layout = WireLayout(Self.init, \.source, \.destination)
+extension PartitionMove: WireValue {
+    package func write(to body: inout ByteWriter) {
+        source.write(to: &body)
+        destination.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(source: body.read(), destination: body.read())
+    }
 }
 
 extension RebalancePlan: WireStruct {
@@ -96,7 +103,11 @@ extension RebalancePlan: WireStruct {
 
 extension RebalanceState: WireValue {
     package func write(to body: inout ByteWriter) {
-        body.write(fields: moves, changedAt, staleOwners, resets, plan)
+        moves.write(to: &body)
+        changedAt.write(to: &body)
+        staleOwners.write(to: &body)
+        resets.write(to: &body)
+        plan.write(to: &body)
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {

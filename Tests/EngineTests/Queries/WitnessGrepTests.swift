@@ -154,6 +154,17 @@ struct WitnessGrepTests {
         #expect(result.isComplete && result.hits.isEmpty && test.metrics.supersededHits == 1)
     }
 
+    @Test("a newer witness leaves its key in the listing of a dump")
+    func newerWitnessInDump() {
+        test.store("{a}1", "old needle", 1, on: [1])
+        store("{a}1", 2, on: [], witnesses: [0, 2])
+        let result = test.grep {
+            $0 = .listingKeys()
+            ($0.consistency, $0.options.searchesAllOwners) = (.quorum, true)
+        }
+        #expect(result.isComplete && result.keys == ["{a}1"])
+    }
+
     @Test("an owner with only a witness reports the change to a follower as unsearched")
     func follower() {
         let reader = JournalReader(Self.configure)
