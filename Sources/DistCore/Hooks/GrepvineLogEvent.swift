@@ -13,7 +13,14 @@ public struct GrepvineLogEvent: Sendable, CustomStringConvertible {
         /// Faults that need an operator.
         case error
 
-        package var name: String { "\(self)" }
+        package var name: String {
+            switch self {
+            case .debug: "debug"
+            case .info: "info"
+            case .warning: "warning"
+            case .error: "error"
+            }
+        }
     }
 
     /// The wall-clock time of the event.

@@ -242,7 +242,12 @@ struct AugmentingPathSearch {
     /// Two moves in one partition could each be valid, yet together put its owners in one zone or
     /// on one host.
     func path(to node: Int, uses partition: Int, width: Int) -> Bool {
-        chain(to: node).contains { $0.position / width == partition }
+        var current = node
+        while current != source {
+            if positions[current] / width == partition { return true }
+            current = parents[current] ?? source
+        }
+        return false
     }
 
     /// The moves that lead to `node`, each as the position given to `visit` and its new owner.

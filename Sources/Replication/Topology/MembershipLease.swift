@@ -171,7 +171,9 @@ extension NodeContext {
     /// Whether gossip has shown that a member has a data directory. A node that has just started
     /// has not heard of every member yet.
     var knowsMemberWithDisk: Bool {
-        let known = topology?.members.compactMap { gossip.member($0.id) } ?? []
-        return known.contains { $0.metadataVersion > 0 && !$0.metadata.isDiskless }
+        (topology?.members ?? []).contains { member in
+            guard let known = gossip.member(member.id) else { return false }
+            return known.metadataVersion > 0 && !known.metadata.isDiskless
+        }
     }
 }

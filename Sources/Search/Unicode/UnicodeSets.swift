@@ -94,9 +94,17 @@ enum UnicodeSets {
 
     /// The runs of consecutive scalars that have the same general category.
     private static let rangesOfCategory: [Unicode.GeneralCategory: [ClosedRange<UInt32>]] = {
-        let scalars: [Unicode.Scalar] = spans.joined().compactMap { Unicode.Scalar($0) }
-        let groups = Dictionary(grouping: scalars) { $0.properties.generalCategory }
-        return groups.mapValues { members in ScalarSet(members.map { $0.value...$0.value }).ranges }
+        var runs: [(range: ClosedRange<UInt32>, category: Unicode.GeneralCategory)] = []
+        for value in spans.flatMap({ Array($0) }) {
+            guard let scalar = Unicode.Scalar(value) else { continue }
+            let category = scalar.properties.generalCategory
+            if let last = runs.last, last.category == category, last.range.upperBound + 1 == value {
+                runs[runs.count - 1].range = last.range.lowerBound...value
+            } else {
+                runs.append((value...value, category))
+            }
+        }
+        return Dictionary(grouping: runs, by: \.category).mapValues { $0.map(\.range) }
     }()
 
     private static let spans: [ClosedRange<UInt32>] = [
@@ -107,9 +115,20 @@ enum UnicodeSets {
     /// planes 4 to 13 are unassigned, plane 14 has only tags and variation selectors at its start,
     /// and planes 15 and 16 are for private use, which no set built here includes.
     static func scan(_ holds: (Unicode.Scalar.Properties) -> Bool) -> ScalarSet {
-        let members = spans.joined().filter { value in
-            Unicode.Scalar(value).map { holds($0.properties) } ?? false
+        var ranges: [ClosedRange<UInt32>] = []
+        var start: UInt32?
+        for span in spans {
+            for value in span {
+                let isMember = Unicode.Scalar(value).map { holds($0.properties) } ?? false
+                if isMember, start == nil { start = value }
+                if !isMember, let first = start {
+                    ranges.append(first...(value - 1))
+                    start = nil
+                }
+            }
+            if let first = start { ranges.append(first...span.upperBound) }
+            start = nil
         }
-        return ScalarSet(members.map { $0...$0 })
+        return ScalarSet(ranges)
     }
 }
