@@ -43,7 +43,8 @@ def story(cluster):
     n1, n2, n3 = start(cluster, cluster.create(3))
     check("grepvine members", r"(\nn\d .*){3}", n1)
     yield "Load this project's manual and some of its sources, and search them."
-    check("grepvine load docs Sources/Replication Sources/Gossip", "loaded", n1)
+    # A grep that continues at QUORUM during the join would add a note about the manual's images.
+    check("grepvine load docs/design docs/reference Sources/Replication", "loaded", n1)
     check("grepvine grep -c --consistency quorum --prefix docs/reference Merkle", r"md:\d", n2)
     yield "A Redis client writes a JSON string, a hash and a gzipped page, each through one node."
     order = '{"user":"ada@example.com","status":"declined"}'
