@@ -1574,7 +1574,7 @@ extension RecordStore {
     }
 
     /// Whether most of a segment's values are about to be demoted, and so not worth compressing.
-    private func expectsDemotion(of state: SegmentState) -> Bool {
+    func expectsDemotion(of state: SegmentState) -> Bool {
         state.queue == .new && state.awaitsDemotion && demotion.isEnabled && hasWitnesses
             && usedBytes > evictionThresholds.soft - capacity / 16
     }

@@ -22,9 +22,10 @@ extension RecordStore {
         let compressesSmallQueue = compressesSmallQueue
         var best = (priority: 0, gain: 0, number: 0)
         for (number, state) in segments.states.enumerated() {
+            // A segment may await demotion, and so its compression, for as long as the store rests.
             let isLeaving =
                 state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
-                && (compressesSmallQueue || !state.isInSmallQueue)
+                && (compressesSmallQueue || !state.isInSmallQueue) && !expectsDemotion(of: state)
             let (priority, gain) = (state.isInSmallQueue ? 0 : 1, isLeaving ? 0 : gain(of: state))
             if gain > 0, (priority, gain) > (best.priority, best.gain) {
                 best = (priority, gain, number)
