@@ -115,3 +115,16 @@ def test_single_copies_that_outlast_their_policy_cause_warnings(new_cluster):
         "config", "set", "eviction", "noeviction"))
     assert code == 0 and "values with one copy" in output
     assert first.stop() == 0 and "the values that only this node has are lost" in first.log()
+
+
+def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):
+    first, *_ = new_cluster(*CACHE).start(3)
+    batches = ([f"key{number}-{each}" for each in range(50)] for number in range(1000))
+    while not first.metrics()["witnessed_bytes"]:
+        write(first, next(batches))
+
+    def is_indexed():
+        metrics = first.metrics()
+        return metrics["grep_indexed_bytes"] > 0.8 * metrics["data_stored_bytes"]
+
+    wait_until("the values that await demotion have an index", is_indexed)
