@@ -21,9 +21,6 @@ PREFIX ?= /usr/local
 # Package.swift then treats warnings as errors, and inlines the client's modules too.
 export WARNINGS_AS_ERRORS = 1
 export INLINE_GREPVINE_CLIENT = 1
-# The optimised tests and the simulator need the planted bugs, and run with exclusivity checks.
-# `release` has neither, so that `install`, `dist` and the benchmarks can use its binary.
-release-all sim check: export TEST_BUILD = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
@@ -39,6 +36,11 @@ DEBUG_FLAGS = $(DEBUG_INFO) \
 RELEASE_FLAGS = $(DEBUG_INFO) -c release -Xswiftc -enable-testing
 DEBUG_PRODUCTS = .build/debug
 RELEASED = $(CURDIR)/.build/release
+# The optimised tests and the simulator need the planted bugs, and run with exclusivity checks. This
+# build has its own directory, so that it can run beside the debug build.
+release-all sim: export TEST_BUILD = 1
+CHECKED_FLAGS = $(RELEASE_FLAGS) --scratch-path .build/checked
+CHECKED = $(CURDIR)/.build/checked/release
 # Instrumented modules have their own build directory. SwiftPM passes the sanitizers one by one, in
 # any order, and the Swift compiler uses only its last -sanitize, so the last one names both.
 FUZZ_FLAGS = --scratch-path .build/fuzz --sanitize address --sanitize fuzzer \
@@ -68,7 +70,7 @@ release: deps ## build only the optimised grepvine binary
 
 # Also builds the simulator, the snippets and the example, and checks the imports of every target.
 release-all: deps
-	@Scripts/build.sh "all optimised products" $(RELEASE_FLAGS) \
+	@Scripts/build.sh "all optimised products" $(CHECKED_FLAGS) \
 		--explicit-target-dependency-import-check error
 
 install: release ## install the binary, manual page and shell completions under PREFIX
@@ -84,8 +86,8 @@ test: build ## test all modules and a real cluster in the debug build; ONLY=REGE
 
 thorough-test: build release-all ## run all tests, also the long ones, in the optimised build; ONLY=REGEX
 	@Tests/Tools/link-tests.sh $(DEBUG_PRODUCTS)/optimised-tests \
-		$(foreach product,grepvine grepvine-sim,"$(RELEASED)/$(product).product/Objects.LinkFileList")
-	@GREPVINE_BINARY="$(RELEASED)/grepvine" LONG_TESTS=1 \
+		$(foreach product,grepvine grepvine-sim,"$(CHECKED)/$(product).product/Objects.LinkFileList")
+	@GREPVINE_BINARY="$(CHECKED)/grepvine" LONG_TESTS=1 \
 		Tests/Tools/test.sh $(DEBUG_PRODUCTS)/optimised-tests $(if $(ONLY),'$(ONLY)')
 
 portable-test: build ## run the client's tests on poll and a pipe, compiled as strict POSIX
@@ -105,8 +107,8 @@ format: ## format all Swift sources in place
 	$(SWIFT) format --parallel --recursive --in-place $(FORMATTED)
 
 sim: deps ## run the cluster simulator; make sim SEEDS=17 replays one seed
-	@Scripts/build.sh "the simulator" $(RELEASE_FLAGS) --product grepvine-sim
-	"$(RELEASED)/grepvine-sim" --seeds $(SEEDS) $(SIM_FLAGS)
+	@Scripts/build.sh "the simulator" $(CHECKED_FLAGS) --product grepvine-sim
+	"$(CHECKED)/grepvine-sim" --seeds $(SEEDS) $(SIM_FLAGS)
 
 model: ## model-check atomic commands, partition moves and membership leases with spin
 	@Scripts/install-packages.sh spin gcc
@@ -149,15 +151,15 @@ dashboard: $(SYSTEM_VENV)/installed ## generate deploy/grafana/dashboard.json fr
 	$(SYSTEM_VENV)/bin/python -B deploy/grafana/dashboard.py > .build/dashboard.json
 	mv .build/dashboard.json deploy/grafana/dashboard.json
 
-# The optimised build and the system tests often leave a core idle, so each runs beside other work.
-# Work without deadlines has the lower priority. Nothing asks for a finished build again.
-BUILT = --no-print-directory $(addprefix --old-file=,deps build release)
+# The optimised build and the tests of real clusters often leave a core idle, so each runs beside
+# work of a lower priority. Nothing asks for a finished build again.
+BUILT = $(MAKE) --no-print-directory $(addprefix --old-file=,deps build release release-all)
 BESIDE = nice -n 19 $(1) & $(2); status=$$?; wait $$! && exit $$status
-check: build ## run what CI runs: lint, all Swift tests, the system tests and 100 simulator seeds
-	@$(call BESIDE,$(MAKE) $(BUILT) release-all,\
-		$(MAKE) $(BUILT) --jobs 1 test portable-test && nice -n 19 $(MAKE) $(BUILT) lint)
-	@$(MAKE) $(BUILT) --old-file=release-all thorough-test
-	@$(call BESIDE,"$(RELEASED)/grepvine-sim" --seeds 1..100,$(MAKE) $(BUILT) system-test)
+check: deps ## run what CI runs: lint, all Swift tests, the system tests and 100 simulator seeds
+	@$(call BESIDE,$(MAKE) --no-print-directory build,$(MAKE) --no-print-directory release-all)
+	@$(call BESIDE,$(BUILT) lint,$(BUILT) --jobs 1 test portable-test thorough-test)
+	@$(call BESIDE,"$(CHECKED)/grepvine-sim" --seeds 1..100,\
+		$(BUILT) system-test RELEASED="$(CHECKED)")
 
 release-check: deps ## run every check of a release and write its report (hours); ONLY='soak-* seeds-1'
 	@set -f; Scripts/release-check.py $(ONLY)

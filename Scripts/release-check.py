@@ -20,7 +20,7 @@ import sys
 import time
 
 REPORT = ".build/release-check/report.md"
-WORK = pathlib.Path(".build/release-check")
+WORK, CHECKED = pathlib.Path(".build/release-check"), pathlib.Path(".build/checked/release")
 SEED_PARTS, SEEDS_PER_PART, SCHEDULES = 5, 1000, 50_000
 PASSED = "passed"
 # These would select fewer tests, smaller sizes or older builds.
@@ -50,15 +50,15 @@ def marked_system_tests():
         if re.search(r"mark\.(slow|root|browser)", path.read_text()))
 
 
-def all_parts():
+def all_parts(commit):
     pytest_total = r"^\d+ (?:passed|failed)(?:, \d+ (?!deselected|warning)\w+)*"
     parts = {
         "check": Part("make check", rf"(?<= s: )\d+ passed.*|{pytest_total}"),
         "model": Part("make model", r"^\d+ configurations.*"),
         "fuzz": Part("make fuzz", r"^\d+ targets.*"),
     }
-    # Each version has seeds of its own, far above those that are used in development.
-    base = int("".join(number.zfill(2) for number in version().split("."))) * 100_000
+    # Each commit has seeds of its own, far above those that are used in development.
+    base = (int(commit[:5], 16) + 1000) * 100_000
     for index in range(SEED_PARTS):
         seeds = f"{base + index * SEEDS_PER_PART + 1}..{base + (index + 1) * SEEDS_PER_PART}"
         parts[f"seeds-{index + 1}"] = Part(
@@ -111,10 +111,10 @@ def copy_products(destination):
     partial = WORK / "partial"
     shutil.rmtree(partial, ignore_errors=True)
     shutil.copytree("dist", partial / "dist")
-    shutil.copy(".build/release/grepvine-sim", partial)
+    shutil.copy(CHECKED / "grepvine-sim", partial)
     [archive] = partial.glob("dist/*.tar.gz")
     subprocess.run(["tar", "-xzf", archive, "--strip-components=1", "-C", partial], check=True)
-    shutil.copy(".build/release/grepvine-bench-library", partial / "bin")
+    shutil.copy(CHECKED / "grepvine-bench-library", partial / "bin")
     partial.rename(destination)
 
 
@@ -203,7 +203,8 @@ def select(names, patterns):
 
 def main(patterns, report):
     """Runs the selected parts, and returns whether all of them passed."""
-    parts, commit, failed = all_parts(), git("rev-parse", "--short=12", "HEAD"), []
+    commit = git("rev-parse", "--short=12", "HEAD")
+    parts, failed = all_parts(commit), []
     WORK.mkdir(parents=True, exist_ok=True)
     for name in select(parts, patterns):
         require_checked_out(commit)
