@@ -157,7 +157,7 @@ class FieldSearch(Client):
     """Asks for the values of a current customer, of an erased one, and of a field of the rows."""
 
     def __init__(self, cluster, customers, applications):
-        super().__init__(cluster, rate=0.3)
+        super().__init__(cluster, rate=0.1)
         self.customers, self.applications = customers, applications
         self.paths = itertools.cycle([
             lambda: f'$.email == "{customers.email(customers.last_read)}"',
@@ -185,7 +185,7 @@ class Erasure(Client):
     """Erases the customer whose value was read last, as docs/guides/erasure.md describes."""
 
     def __init__(self, cluster, customers, applications):
-        super().__init__(cluster, rate=1 / 15)
+        super().__init__(cluster, rate=1 / 30)
         self.customers, self.applications = customers, applications
 
     def step(self):
