@@ -20,7 +20,7 @@ package struct PartitionOwnerLookup {
     private let owners: [Owner]
     /// The number of owners of each partition; 0 in a joint phase. Empty if all have the maximum.
     private let counts: [UInt8]
-    private let owned: PartitionSet
+    let owned: PartitionSet
     private let preferred: PartitionSet
 
     init() {

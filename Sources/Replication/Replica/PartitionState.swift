@@ -24,6 +24,14 @@ extension LocalReplica {
         context.isOwner(of: partition) ? partitions.state(ofOwned: partition) : .notOwned
     }
 
+    /// The partitions whose state counts for quorums.
+    package func quorumPartitions(_ context: NodeContext) -> PartitionSet {
+        let (owned, states) = (context.routes.owned, partitions)
+        guard states.hasTopology, !states.isSuspended else { return PartitionSet() }
+        return states.recoveringCount == 0
+            ? owned : PartitionSet(owned.elements.filter(states.countsForQuorum))
+    }
+
     /// Whether this node owns the partition, or is copying it in preparation for a move.
     func stores(_ partition: Partition, _ context: NodeContext) -> Bool {
         context.isOwner(of: partition) || moves.isLearner(of: partition)

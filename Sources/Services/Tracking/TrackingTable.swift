@@ -190,14 +190,13 @@ package struct TrackingTable {
 
     /// Brings `checked` up to date with the states of the partitions.
     private mutating func checkNewPartitions(_ context: NodeContext, _ replica: LocalReplica) {
-        for partition in Partition.all {
-            if !replica.state(of: partition, context).countsForQuorum {
-                checked.remove(partition)
-            } else if !checked.contains(partition) {
-                for key in table.keys(in: partition) { check(key, context, replica) }
-                checked.insert(partition)
-            }
+        let current = replica.quorumPartitions(context)
+        var added = current
+        added.subtract(checked)
+        for partition in added.elements {
+            for key in table.keys(in: partition) { check(key, context, replica) }
         }
+        checked = current
     }
 
     private mutating func invalidate(

@@ -64,10 +64,11 @@ package struct ActiveJournal {
 
     mutating func updateCoverage(_ context: NodeContext, _ replica: LocalReplica) {
         let version = max(context.now.instant, coverage.version + .nanoseconds(1))
+        let current = replica.quorumPartitions(context)
         for partition in Partition.all {
             let index = Int(partition.number)
             var (recording, interval) = (recordings[index], JournalCoverage.Interval?.none)
-            if recording.end != nil || replica.state(of: partition, context).countsForQuorum {
+            if recording.end != nil || current.contains(partition) {
                 interval = .init(
                     floor: recording.floor ?? version, takeover: recording.takeover,
                     end: recording.end)
