@@ -11,7 +11,7 @@ extension Credentials {
             self.init(secret: Array(parts[1].utf8))
             guard tokenID != nil else { return nil }
         case "basic":
-            guard let pair = Base64.decoded(parts[1].utf8),
+            guard let pair = Base64.decoded(Array(parts[1].utf8)),
                 let colon = pair.firstIndex(of: UInt8(ascii: ":"))
             else { return nil }
             self.init(

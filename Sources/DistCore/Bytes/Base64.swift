@@ -7,7 +7,7 @@ package enum Base64 {
     }
 
     /// Decodes Base64, with or without padding. Returns nil if it is invalid.
-    package static func decoded(_ text: some BidirectionalCollection<UInt8>) -> [UInt8]? {
+    package static func decoded(_ text: [UInt8]) -> [UInt8]? {
         let padding = text.reversed().prefix(2).prefix { $0 == UInt8(ascii: "=") }.count
         return decoded(text.dropLast(padding), in: .standard)
     }

@@ -16,7 +16,7 @@ enum MCPKeyText {
     /// Returns nil if the Base64 encoding is invalid.
     static func decoded(_ text: String) -> [UInt8]? {
         guard text.utf8.starts(with: marker.utf8) else { return Array(text.utf8) }
-        return Base64.decoded(text.utf8.dropFirst(marker.utf8.count))
+        return Base64.decoded(Array(text.utf8.dropFirst(marker.utf8.count)))
     }
 
     /// Returns the beginning of a key, for an error message.

@@ -44,7 +44,7 @@ struct HTTPBodyTests {
             + "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
             + "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAK8Bm1Np4EANAwA")
 
-    private static func base64(_ text: String) -> [UInt8] { Base64.decoded(text.utf8) ?? [] }
+    private static func base64(_ text: String) -> [UInt8] { Base64.decoded(Array(text.utf8)) ?? [] }
 
     private static func client(_ test: TestNode = TestNode()) -> TestHTTPClient {
         let http = TestHTTPClient(test)
