@@ -155,10 +155,11 @@ struct OutputFormatTests {
                 == GrepOutcome(
                     .partial,
                     [
-                        "incomplete: 4 partitions not fully searched: too few live replicas are in"
-                            + " sync; timed out (--timeout): 3-5, 7; continue with --cursor"
-                            + " AbC-_"
+                        "incomplete: 4 partitions not fully searched: a replica that is needed is"
+                            + " down or recovering; timed out (--timeout): 3-5, 7; continue with"
+                            + " --cursor AbC-_"
                     ]))
+        #expect(GrepOutcome.ranges((1...9).map { 2 * $0 }).hasSuffix(" 14, 16 and others"))
         summary = GrepSummary()
         summary.limitReached = true
         (query.limit, query.maxReplyBytes) = (nil, 2048)

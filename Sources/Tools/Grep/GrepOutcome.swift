@@ -78,7 +78,7 @@ package struct GrepOutcome: Hashable {
             .compactMap {
                 reason -> String? in
                 switch reason {
-                case .unreachable: "too few live replicas are in sync"
+                case .unreachable: "a replica that is needed is down or recovering"
                 case .deadline: "timed out (--timeout)"
                 case .bytes:
                     "a node reached its scan limit (--max-bytes), or one document's hits"
@@ -101,7 +101,7 @@ package struct GrepOutcome: Hashable {
         return [lines, bytes].compactMap(\.self).joined(separator: " or ")
     }
 
-    /// Formats numbers as ascending ranges: `3-9, 14`.
+    /// Formats numbers as ascending ranges, of which it shows the first eight: `3-9, 14`.
     static func ranges(_ numbers: [Int]) -> String {
         var runs: [ClosedRange<Int>] = []
         for number in numbers.sorted() {
@@ -111,7 +111,8 @@ package struct GrepOutcome: Hashable {
                 runs.append(number...number)
             }
         }
-        return runs.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
-            .joined(separator: ", ")
+        return runs.prefix(8)
+            .map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
+            .joined(separator: ", ") + (runs.count > 8 ? " and others" : "")
     }
 }
