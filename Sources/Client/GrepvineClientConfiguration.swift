@@ -93,6 +93,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// Whether a slow read is also sent to one more owner (rule R3). Tests that count requests
     /// disable it.
     package var hedgesReads = true
+    /// Whether eviction ignores this client's reads.
+    package var isNoTouch = false
     package var inProcessNode: (any InProcessNode)?
 
     /// Creates the encoder for `Codable` values, once per value. The default sorts object keys, does

@@ -128,3 +128,12 @@ def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):
         return metrics["grep_indexed_bytes"] > 0.8 * metrics["data_stored_bytes"]
 
     wait_until("the values that await demotion have an index", is_indexed)
+
+
+def test_exports_do_not_make_values_popular(new_cluster, tmp_path):
+    cluster = full_cache(new_cluster)
+    first, *_ = cluster.members
+    keys, singles = call(first.resp, "DBSIZE"), single_copies(first)
+    for _ in range(10):
+        cluster.require("export", str(tmp_path / "keys.ndjson"))
+    assert call(first.resp, "DBSIZE") > 0.99 * keys and single_copies(first) > 0.97 * singles

@@ -306,6 +306,7 @@ extension ClientEventLoop {
         var hello = HandshakeHello(
             role: .client, cluster: configuration.cluster ?? "", name: configuration.name)
         hello.credentials = configuration.credentials?.value
+        hello.isNoTouch = configuration.isNoTouch
         let header = FrameHeader(kind: FrameKind.hello.rawValue, requestID: 0)
         connection.output.appendFrame(header, body: hello.encoded())
         markDirty(link)

@@ -548,6 +548,7 @@ extension Node {
 
     private func sessionClosed(_ session: UInt64) {
         context.spans.sessionClosed(session)
+        context.noTouchSessions.remove(session)
         context.replies.releaseChunkedReads(of: session)
         callComponents(.sessionClosed(session))
         // This comes last, because it also releases what the components have not.

@@ -322,6 +322,7 @@ package struct RPCSession {
                 kind: FrameKind.welcome.rawValue, requestID: header.requestID, epoch: welcome.epoch)
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
+            if hello.isNoTouch { node.context.noTouchSessions.insert(id) }
             (isAuthenticated, decoder) = (true, FrameDecoder(limit: FrameHeader.maxFrameSize))
             announcedEpoch = welcome.epoch
             peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)

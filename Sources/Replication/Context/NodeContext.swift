@@ -60,6 +60,8 @@ package final class NodeContext {
     package private(set) var effects: [NodeEffect] = []
     package let replies: ClientReplies
     let readReports = ReadReportBuffer()
+    /// The connections whose reads eviction ignores.
+    package var noTouchSessions: Set<UInt64> = []
     /// Notifications between components. Those before `firstNewEvent` are being delivered.
     private var events: [ComponentEvent] = []
     private var firstNewEvent = 0

@@ -414,7 +414,9 @@ package struct ReadPath: ~Copyable {
             return context.emit(.readFinished(read.key, read.purpose, outcome))
         case .get(let request, let others):
             let isStale = read.coordinator.mayBeStale
-            if request.origin == .client { replica.countRead(of: read.key, outcome, context) }
+            if context.countsReads(of: request.session) {
+                replica.countRead(of: read.key, outcome, context)
+            }
             if case .value(let record) = outcome, let response = record.projected?.response {
                 context.metrics.reads.hits += 1
                 return context.reply(response, to: request)
@@ -1136,7 +1138,7 @@ extension ReadPath {
         costlyInvariant(
             found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
             "a read returns a value whose version the other owners have not confirmed")
-        if context.evicts, found != nil, read.request.origin == .client {
+        if found != nil, context.countsReads(of: read.request.session) {
             replica.countRead(of: key(of: index), read.hash, context)
         }
         if let projection = read.projection { _ = projections.take(projection) }

@@ -84,15 +84,18 @@ final class ReadReportBuffer {
     }
 }
 
+extension NodeContext {
+    /// Whether the reads of a session count for eviction.
+    @inline(__always)
+    func countsReads(of session: UInt64) -> Bool {
+        evicts && RequestOrigin(session: session) == .client
+            && (noTouchSessions.isEmpty || !noTouchSessions.contains(session))
+    }
+}
+
 extension LocalReplica {
     /// Counts a client's read of a value on all owners, if the cluster evicts. Only one of the
     /// nodes that take part in the read calls this, and that node need not be an owner.
-    @inline(__always)
-    func countRead(of key: UnsafeRawBufferPointer, _ context: NodeContext) {
-        guard context.evicts else { return }
-        countRead(of: key, store.hash(of: key, partition: Slot(of: key.bytes).partition), context)
-    }
-
     @inline(__always)
     func countRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext) {
         guard context.evicts else { return }
@@ -115,12 +118,15 @@ extension LocalReplica {
         guard context.evicts, case .value = outcome, !InternalKey.contains(key.bytes) else {
             return
         }
-        key.bytes.withUnsafeBytes { countRead(of: $0, context) }
+        key.bytes.withUnsafeBytes { countRead(of: $0, store.hash(of: key), context) }
     }
 
     /// Counts a client's atomic command on an existing value, unless it is a plain write or delete.
+    /// The pages of a collection follow a read of its root, which has been counted.
     func countRead(of key: GrepvineKey, by queued: QueuedCommand, _ context: NodeContext) {
-        guard context.evicts, queued.command.mutation == nil, !queued.command.isNoOp else { return }
+        guard context.evicts, queued.command.mutation == nil, !queued.command.isNoOp,
+            !queued.command.isCollectionRead
+        else { return }
         switch queued.requester {
         case .client, .clients, .peer: break
         default: return

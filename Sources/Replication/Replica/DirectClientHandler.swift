@@ -23,6 +23,8 @@ package struct DirectClientHandler {
     private let outbox = Outbox(limit: .max)
     /// A buffer that is reused for each batched frame.
     private var spareBatch = ReplicaPrefetchBatch()
+    /// Whether the reads of the current frame count for eviction.
+    private var countsReads = false
 
     package init() {}
 
@@ -36,6 +38,7 @@ package struct DirectClientHandler {
         _ replica: LocalReplica
     ) -> Progress {
         context.observe(header.clock)
+        countsReads = context.countsReads(of: holder.session)
         defer {
             outbox.drain { output.append($0) }
             replica.sendEvictionNotices(context)
@@ -193,7 +196,7 @@ package struct DirectClientHandler {
         context.countRequest(for: key)
         guard state == .value else { return replica.countMiss(hash, context) }
         context.metrics.reads.hits += 1
-        replica.countRead(of: key, hash, context)
+        if countsReads { replica.countRead(of: key, hash, context) }
     }
 }
 

@@ -66,6 +66,13 @@ package struct ClientFactory: Sendable {
         return copy
     }
 
+    /// A copy for an `EntryReader`. It reads every value, which must not make them all popular.
+    package var scanning: ClientFactory {
+        var copy = allowingValueSize(Record.maxValueSize)
+        copy.configuration.isNoTouch = true
+        return copy
+    }
+
     /// Runs `body` with a new client. A client error is rethrown as a `CommandError`.
     package func use<Value>(_ body: (GrepvineClient) async throws -> Value) async throws -> Value {
         if let setupError { throw setupError }

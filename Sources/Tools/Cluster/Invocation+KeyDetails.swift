@@ -15,7 +15,7 @@ extension Invocation {
             values, maxBatchSize: 256, atQuorum: values[.keysConsistency] == .quorum)
         var (found, problems) = (false, [String]())
         let isJSON = values[.json]
-        try await cluster.allowingValueSize(Record.maxValueSize).use { client in
+        try await cluster.scanning.use { client in
             while !reader.isFinished, !console.output.isClosed {
                 for (key, result) in try await reader.next(client) {
                     found = true

@@ -24,7 +24,7 @@ extension Command {
         var unreadable: [(key: GrepvineKey, failure: GrepvineError)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
-        try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
+        try await invocation.cluster.scanning.use { client in
             while !reader.isFinished {
                 for (key, result) in try await reader.next(client) {
                     switch result {

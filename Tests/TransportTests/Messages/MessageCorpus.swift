@@ -10,6 +10,11 @@ enum MessageCorpus {
 
     static let hellos = [
         HandshakeHello(role: .client, cluster: "", name: "tool"),
+        {
+            var hello = HandshakeHello(role: .client, cluster: "", name: "export")
+            hello.isNoTouch = true
+            return hello
+        }(),
         HandshakeHello(
             protocols: 1...9, role: .node, cluster: "gärten", clusterID: id,
             node: NodeID(high: 0, low: 1), bootEpoch: .max, name: "n1"),

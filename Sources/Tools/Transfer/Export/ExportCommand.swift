@@ -22,7 +22,7 @@ extension Command {
         let file = try name.map(ExportFile.init)
         var run = ExportRun(invocation, reader, to: file?.output ?? console.output)
         do {
-            try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
+            try await invocation.cluster.scanning.use { client in
                 try await run.run(client)
             }
         } catch {

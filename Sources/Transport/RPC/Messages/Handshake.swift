@@ -48,6 +48,8 @@ package struct HandshakeHello: Hashable, Sendable {
     package var credentials: Credentials?
     /// The address at which peers reach a node; nil for clients.
     package var address: GrepvineAddress?
+    /// Whether eviction ignores the client's reads, like those after Redis's `CLIENT NO-TOUCH`.
+    package var isNoTouch = false
 
     /// Whether the sender claims to be a member, by its role or by naming a node.
     package var claimsMembership: Bool { role == .node || node != nil }
@@ -133,7 +135,7 @@ extension GrepvineError.Code {
 
 extension HandshakeHello: MsgpackMessage {
     package func write(to writer: inout MsgpackWriter) {
-        writer.writeArray(count: address != nil ? 10 : credentials != nil ? 9 : 8)
+        writer.writeArray(count: 11)
         writer.write(UInt64(protocols.lowerBound))
         writer.write(UInt64(protocols.upperBound))
         writer.write(UInt64(role.rawValue))
@@ -146,14 +148,15 @@ extension HandshakeHello: MsgpackMessage {
             writer.writeArray(count: 2)
             if let user = credentials.user { writer.write(user) } else { writer.writeNil() }
             writer.write(binary: credentials.secret)
-        } else if address != nil {
+        } else {
             writer.writeNil()
         }
-        if let address { writer.write(address) }
+        if let address { writer.write(address) } else { writer.writeNil() }
+        writer.write(isNoTouch)
     }
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
-        let count = try reader.readArrayCount(upTo: 10)
+        let count = try reader.readArrayCount(upTo: 11)
         guard count >= 8 else { throw .invalid("a hello with at least 8 fields") }
         let lowest = try reader.readUInt16()
         let highest = try reader.readUInt16()
@@ -172,6 +175,7 @@ extension HandshakeHello: MsgpackMessage {
         if count > 9, try !reader.readNilIfPresent() {
             hello.address = try reader.readAddress()
         }
+        if count > 10 { hello.isNoTouch = try reader.readBool() }
         return hello
     }
 }
