@@ -17,8 +17,10 @@ from .soak_applications import BUCKET_TIME, Application, Customers, Erasure, Fie
 from .soak_attachments import Attachments
 from .soak_run import Run, expect_level
 
-# A journal of the default size would still be growing at the end of the hour.
-FLAGS = "--max-memory", "256m", "--eviction", "s3fifo", "--journal-memory", "1m"
+# A journal of the default size would still be growing at the end of the hour. When nine nodes share
+# two cores, three of them need more than the default time to hand over their gigabyte together.
+FLAGS = ("--max-memory", "256m", "--eviction", "s3fifo", "--journal-memory", "1m",
+         "--leave-timeout", "90s")
 SIZE, TRACE_RATE, EVENT_DELAY = 6, 200, 20
 # Three nodes run for the last 27 minutes, longer than any other, so that a leak shows.
 EVENTS = """fill rest redeploy grow shrink loss enlarge loss grow shrink reduce
