@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Runs a cluster in three zones, 2 ms apart, with TLS and tokens, under real clients and faults.
 
-cache   For an hour, six nodes are always full, compress, and keep one copy of most values. Django's
-        cache and the Swift client each replay a real access trace, and check each value. Greps by
-        field and erasures run throughout. Every three minutes, the cluster is redeployed with new
-        names and addresses, and twice with another memory limit, or it grows, shrinks or loses a
-        machine, without an administrative command.
+cache   For an hour, three nodes are always full, compress, and keep one copy of most values.
+        Django's cache and the Swift client each replay a real access trace, and check each value.
+        Greps by field and erasures run throughout. Every three minutes, the cluster is redeployed
+        with new names and addresses, and twice with another memory limit, or it grows, shrinks or
+        loses a machine, without an administrative command.
 store   For 16 minutes, BullMQ runs on three or four nodes with data directories. They are killed,
         alone and together, restarted, wiped, added and removed. Other clients stall, and the
         collector of traces is sometimes down.
@@ -40,7 +40,7 @@ def measure(options, stack, goals):
     flags = [*part.FLAGS, "--check-invariants", *shlex.split(options.node_flags)]
     print(f"{options.part}: {' '.join(flags)}; rounds of {options.round_time} s")
     if part is soak_cache:
-        cluster = start_cluster(stack, zones, soak_cache.SIZE, *flags)
+        cluster = start_cluster(stack, zones, options.nodes, *flags)
         run = soak_cache.CacheRun(cluster, options, *inputs())
     else:
         collector = stack.enter_context(Collector())
@@ -67,6 +67,7 @@ def inputs():
 if __name__ == "__main__":
     parser = comparison.argument_parser(__doc__, keys=2000, rate=100, seed=1)
     parser.add_argument("part", nargs="?", choices=PARTS, default="cache")
+    parser.add_argument("--nodes", type=int, choices=[3, 6, 9], default=3, help="of the cache")
     parser.add_argument("--round-time", type=comparison.positive, help="seconds; a multiple of 10")
     parser.add_argument("--events", nargs="+", help="the rounds; a cache begins with `fill`")
     parser.add_argument("--node-flags", default="", help="more flags for `grepvine serve`")

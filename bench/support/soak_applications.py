@@ -12,6 +12,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import threading
 import time
 import urllib.parse
@@ -201,5 +202,7 @@ class Erasure(Client):
         code, output = run(BINARY, "grep", "-F", email, "--delete", "--yes", "--server",
                            SERVICE_NAME, "--tls-dir", self.cluster.certs)
         self.counts[f"erasures with exit code {code}"] += 1
+        if code not in (0, 1):
+            print(f"{time.strftime('%T')} an erasure will be repeated: {output}", file=sys.stderr)
         self.counts["erased documents"] += sum(map(int, re.findall(r"(\d+) of \d+ doc", output)))
         return code in (0, 1)

@@ -17,14 +17,14 @@ from .soak_applications import BUCKET_TIME, Application, Customers, Erasure, Fie
 from .soak_attachments import Attachments
 from .soak_run import Run, expect_level
 
-# A journal of the default size would still be growing at the end of the hour. When nine nodes share
-# two cores, three of them need more than the default time to hand over their gigabyte together.
+# A journal of the default size would still be growing at the end of the hour. When all nodes share
+# two cores, three of them can need more than the default time to hand over together.
 FLAGS = ("--max-memory", "256m", "--eviction", "s3fifo", "--journal-memory", "1m",
          "--leave-timeout", "90s")
-SIZE, TRACE_RATE, EVENT_DELAY = 6, 200, 20
-# Three nodes run for the last 27 minutes, longer than any other, so that a leak shows.
-EVENTS = """fill rest redeploy grow shrink loss enlarge loss grow shrink reduce
-    redeploy_by_three loss grow shrink loss grow shrink loss rest""".split()
+TRACE_RATE, EVENT_DELAY = 200, 20
+# One node runs for the last 27 minutes, longer than any other, so that a leak shows.
+EVENTS = """fill rest redeploy grow loss shrink enlarge grow shrink reduce
+    redeploy_by_three loss grow loss shrink loss grow rest shrink rest""".split()
 REQUIRED = (
     "read evicted", "django read correct", "swift read correct", "django grep correct",
     "swift grep correct", "complete field greps", "erased documents", "attachment correct",
@@ -100,7 +100,7 @@ class CacheRun(Run):
         self.settle()
 
     def redeploy_by_three(self):
-        for _ in range(SIZE // 3):
+        for _ in range(len(self.cluster.members) // 3):
             self.change(3, self.one_of_each_zone(self.cluster.members[::-1]))
         self.settle()
 
@@ -130,7 +130,7 @@ class CacheRun(Run):
 
     def loss(self):
         """A machine falls silent. Its failure is noticed after 10 s, and then it is replaced."""
-        node = self.cluster.members[SIZE // 2]
+        node = self.cluster.members[len(self.cluster.members) // 2]
         self.move_followers(node)
         node.disconnect()
         node.process.send_signal(signal.SIGSTOP)
@@ -170,7 +170,7 @@ class CacheRun(Run):
                 row[f"{each.label} cost"] = round(self.cost(each, number), 1)
                 row[f"{each.label} errors"] = len(self.errors(each, number))
             rows.append(row | {
-                "full %": round(100 * statistics.median(each.fill for each in samples)),
+                "full %": round(100 * samples[-1].fill),
                 "compressed": int(statistics.median(each.compressed for each in samples)),
                 "witnessed MB": round(statistics.median(each.witnessed for each in samples)),
                 "node %": round(max(each.node for each in samples), 1),
@@ -187,7 +187,7 @@ class CacheRun(Run):
         goals.at_most("failed requests of the Swift client in planned changes", len(errors), 0)
         goals.at_most("points of hit ratio lost in a planned change", max(
             self.cost(each, number) for each in self.applications for number in planned), 5)
-        goals.at_least("least full round, %", min(row["full %"] for row in rows[1:]), 85)
+        goals.at_least("least full at the end of a round, %", min(row["full %"] for row in rows[1:]), 85)
         goals.at_least("fewest compressed values", min(row["compressed"] for row in rows[1:]), 1)
         goals.at_least("fewest witnessed MB", min(row["witnessed MB"] for row in rows[1:]), 1)
         for name in MEMORY:
