@@ -207,7 +207,7 @@ class Workload:
                     f"Swift {test}: {result['misses']} misses, {result['wrong']} wrong values")
             if test == "incr":
                 with self.lock:
-                    self.increments["Swift"] += result["operations"] - result["errors"]
+                    self.increments["Swift"] += result["operations"]
                     self.failed_increments["Swift"] += result["errors"]
 
     def run_greps(self, page_size):
