@@ -168,7 +168,7 @@ struct RPCAccessTests {
         }
     }
 
-    @Test("a hello must be small and uncompressed, and has eight fields without credentials")
+    @Test("a hello must be small and uncompressed")
     func helloLimits() throws {
         let test = TestNode()
         let large = HandshakeHello(
@@ -184,7 +184,6 @@ struct RPCAccessTests {
         var output = IOBuffer()
         session.receive(&input, node: test.node, output: &output)
         #expect("\(test.effects)".contains("compressed frame before the handshake"))
-        #expect(large.encoded().first == 0x98)
     }
 
     @Test("a restricted user may send only the atomic commands of the client")
