@@ -175,7 +175,7 @@ extension HandshakeHello: MsgpackMessage {
         if count > 9, try !reader.readNilIfPresent() {
             hello.address = try reader.readAddress()
         }
-        if count > 10 { hello.isNoTouch = try reader.readBool() }
+        if count > 10, try !reader.readNilIfPresent() { hello.isNoTouch = try reader.readBool() }
         return hello
     }
 }
