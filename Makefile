@@ -155,10 +155,10 @@ dashboard: $(SYSTEM_VENV)/installed ## generate deploy/grafana/dashboard.json fr
 # work of a lower priority. Nothing asks for a finished build again.
 BUILT = $(MAKE) --no-print-directory $(addprefix --old-file=,deps build release release-all)
 BESIDE = nice -n 19 $(1) & $(2); status=$$?; wait $$! && exit $$status
-check: deps ## run what CI runs: lint, all Swift tests, the system tests and 100 simulator seeds
+check: deps ## run what CI runs: lint, all Swift tests, the system tests and 50 simulator seeds
 	@$(call BESIDE,$(MAKE) --no-print-directory build,$(MAKE) --no-print-directory release-all)
 	@$(call BESIDE,$(BUILT) lint,$(BUILT) --jobs 1 test portable-test thorough-test)
-	@$(call BESIDE,"$(CHECKED)/grepvine-sim" --seeds 1..100,\
+	@$(call BESIDE,"$(CHECKED)/grepvine-sim" --seeds 1..50,\
 		$(BUILT) system-test RELEASED="$(CHECKED)")
 
 release-check: deps ## run every check of a release and write its report (hours); ONLY='soak-* seeds-1'

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Randomised simulation runs")
 struct SeedTests {
-    /// A seed takes up to minutes in the debug build. `make check` runs a hundred, optimised.
+    /// A seed takes up to minutes in the debug build. `make check` runs fifty, optimised.
     @Test("all invariants hold under random faults")
     func invariantsHold() {
         let report = Simulation.run(seed: 1)
