@@ -44,7 +44,7 @@ def answer(number, key, document=None):
 
 
 # A view writes directly after its miss, so a write must not wait behind the reads of later views.
-with ThreadPoolExecutor(8) as readers, ThreadPoolExecutor(8) as writers:
+with ThreadPoolExecutor(32) as readers, ThreadPoolExecutor(32) as writers:
     for line in sys.stdin.buffer:
         fields = line.decode().rstrip("\n").split("\t")
         (writers if len(fields) > 2 else readers).submit(answer, *fields)
