@@ -36,9 +36,9 @@ let inlining: [SwiftSetting] = {
 let isTestBuild = Context.environment["TEST_BUILD"] == "1"
 let plantedBugs = SwiftSetting.define(
     "PLANTED_BUGS", isTestBuild ? nil : .when(configuration: .debug))
-let noExclusivityChecks = SwiftSetting.unsafeFlags(
-    ["-enforce-exclusivity=unchecked"], .when(configuration: .release))
-let uncheckedAccess = isTestBuild ? [] : [noExclusivityChecks]
+let uncheckedAccess: [SwiftSetting] =
+    isTestBuild
+    ? [] : [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
 /// A dependent of `Grepvine` compiles no target with unsafe flags, unless it asks for them.
 let clientFlags =
@@ -201,7 +201,7 @@ let package = Package(
         // The simulator, which belongs to the tests.
         .target(
             name: "GrepvineSimulation", dependencies: nodeModules, path: "Tests/Simulation",
-            swiftSettings: common + [noExclusivityChecks]),
+            swiftSettings: common),
         .executableTarget(
             name: "grepvine-sim", dependencies: nodeModules + ["GrepvineSimulation"],
             path: "Tests/grepvine-sim", swiftSettings: common),
