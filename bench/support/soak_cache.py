@@ -187,7 +187,8 @@ class CacheRun(Run):
         goals.at_most("failed requests of the Swift client in planned changes", len(errors), 0)
         goals.at_most("points of hit ratio lost in a planned change", max(
             self.cost(each, number) for each in self.applications for number in planned), 5)
-        goals.at_least("least full at the end of a round, %", min(row["full %"] for row in rows[1:]), 85)
+        goals.at_least(
+            "least full at the end of a round, %", min(row["full %"] for row in rows[1:]), 85)
         goals.at_least("fewest compressed values", min(row["compressed"] for row in rows[1:]), 1)
         goals.at_least("fewest witnessed MB", min(row["witnessed MB"] for row in rows[1:]), 1)
         for name in MEMORY:
