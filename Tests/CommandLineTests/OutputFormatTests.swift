@@ -189,7 +189,7 @@ struct OutputFormatTests {
                     [
                         "incomplete: 1 partition not fully searched: a node reached its scan"
                             + " limit (--max-bytes), or one document's hits exceed the reply size"
-                            + " limit; the replicas are running too many searches: 9"
+                            + " limit; the replicas are running too many searches, or lack memory: 9"
                     ]))
     }
 

@@ -389,7 +389,7 @@ public struct GrepSummary: Hashable, Sendable {
         /// A node reached its limit on bytes scanned per query, or a document's matching lines were
         /// too large for a reply.
         case bytes = 2
-        /// A partition's replicas were at their limit of concurrent searches.
+        /// A partition's replicas had too many concurrent searches, or no memory for them.
         case overloaded = 3
         /// All live replicas of a partition may have missed writes, or lack a version listed in
         /// `GrepQuery.atLeast`.

@@ -331,7 +331,7 @@ extension Node {
         let clients = 2 * max(context.budget.limit, context.budget.bytes)
         let sizes =
             peers.all.map(\.outbox.count) + [
-                writes.bytes, handoff.bytes, tracker.bytes,
+                writes.bytes, handoff.bytes, tracker.bytes, greps.retainedBytes,
                 trackingTable.bytes, journalService.journal?.entries.bytes ?? 0,
             ]
         let rest = total - store.statistics.allocatedBytes - clients - peerBuffers

@@ -409,7 +409,8 @@ extension RedisConnection {
     private func get(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool {
         let key = parser[parsed.command, 1]
         switch node.replica.readLocally(
-            key, parsed.partition, parsed.hash, level: state.readLevel, node.context)
+            key, parsed.partition, parsed.hash, level: state.readLevel,
+            isCounted: node.context.countsReads(of: id), node.context)
         {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)

@@ -18,7 +18,7 @@ package final class CoordinatedGrep {
         var deadline: Instant
         /// The longest time that the replica has taken to send a batch.
         var maxLatency = Duration.zero
-        /// Whether this hedged search has returned hits or finished.
+        /// Whether this search has returned hits or finished.
         var hasResult = false
         /// Whether this search has been hedged; that happens at most once.
         var wasHedged = false

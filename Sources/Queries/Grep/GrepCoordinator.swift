@@ -23,12 +23,16 @@ package struct GrepCoordinator {
         var prefetched: SearchResultBatch?
         var lastUse: Instant
         var span: OpenSpan?
+        /// The segments that the search's snapshot keeps in memory, until it has ended.
+        var segments: [(serial: UInt64, bytes: Int)] = []
     }
 
     package var streams: [GrepStreamID: CoordinatedGrep] = [:]
     /// The grep and the share of each search that this node has opened or deferred.
     private var searches: [SearchID: (stream: CoordinatedGrep, index: Int)] = [:]
     package var localSearches: [LocalSearchID: LocalSearch] = [:]
+    /// The bytes of the freed segments that local searches held at the last tick.
+    package private(set) var retainedBytes = 0
     private var hedging = GrepHedging()
     private var chunkPresence = ChunkPresenceCheck()
 
@@ -204,7 +208,7 @@ extension GrepCoordinator {
             .notApplied(
                 .overloaded,
                 "all replicas have reached their limit of concurrent searches"
-                    + " (grep-max-concurrent); nothing was searched"))
+                    + " (grep-max-concurrent), or of memory for them; nothing was searched"))
     }
 
     /// Returns the cursor that resumes the query after `position`; nil if this node has no
@@ -366,7 +370,7 @@ extension GrepCoordinator {
                 batch.state.errorType)
         }
         if let reason = batch.state.rejection {
-            return fail(search: id, because: reason, context, replica)
+            return fail(search: id, because: reason, reopens: source.hasResult, context, replica)
         }
         if share.hedgeOf == nil, !batch.skipped.isEmpty {
             let (skipped, ranking) = (batch.skipped, ranking(cost: stream.cost, context, replica))
@@ -435,10 +439,10 @@ extension GrepCoordinator {
     }
 
     /// Handles a failed search by resuming it on other owners after the last key that it delivered
-    /// (rule G2).
+    /// (rule G2). With `reopens`, the same owner continues on a new snapshot.
     package mutating func fail(
         search id: SearchID, because reason: GrepSummary.IncompleteReason = .unreachable,
-        _ context: NodeContext, _ replica: LocalReplica
+        reopens: Bool = false, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (stream, index) = searches[id], stream.shares[index].state == .asked else {
             return
@@ -451,7 +455,14 @@ extension GrepCoordinator {
         context.metrics.grep.replans += 1
         searches[id] = nil
         stream.close(index, keepsHits: !stream.resumesAtMerge)
-        stream.fanOut.fail(index, because: reason, ranking(cost: stream.cost, context, replica))
+        if reopens {
+            abandon(stream.fanOut.hedges(of: index), of: stream, context)
+            stream.fanOut.abandon(index)
+            stream.fanOut.ask(
+                share.owner, for: share.partitions, after: share.attempts, epoch: share.epoch)
+        } else {
+            stream.fanOut.fail(index, because: reason, ranking(cost: stream.cost, context, replica))
+        }
         openSearches(of: stream, after: stream.sources[index].last, context)
         pump(stream, context, replica)
     }
@@ -546,6 +557,7 @@ extension GrepCoordinator {
         _ replica: LocalReplica
     ) {
         let hasResult = !batch.hits.isEmpty || batch.state.isFinal
+        if hasResult { stream.sources[index].hasResult = true }
         let slow = stream.shares[index].hedgeOf ?? index
         let hedges = stream.fanOut.hedges(of: slow)
         let isComplete =
@@ -554,9 +566,7 @@ extension GrepCoordinator {
         if !batch.skipped.isEmpty || (index == slow ? hasResult : !isComplete) {
             return abandon(hedges, of: stream, context)
         }
-        guard index != slow else { return }
-        if hasResult { stream.sources[index].hasResult = true }
-        guard hedges.allSatisfy({ stream.sources[$0].hasResult }) else { return }
+        guard index != slow, hedges.allSatisfy({ stream.sources[$0].hasResult }) else { return }
         context.metrics.grep.hedgesWon += 1
         cancelSearch(slow, of: stream, context)
         stream.fanOut.replace(slow, ranking(cost: stream.cost, context, replica))
@@ -782,7 +792,30 @@ extension GrepCoordinator {
         (task.newerVersions, task.witnessedPartitions) = (newer, witnessed)
         task.compiled = ownGrep?.compiled.take()
         (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
+        localSearches[id]?.segments = task.snapshot.filter { !$0.isCold }
+            .map { ($0.serial, $0.tail + ($0.index?.footprint ?? 0)) }
         context.perform(.search(task))
+    }
+
+    /// Closes the oldest searches if snapshots keep too many freed segments in memory (rule G3).
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        retainedBytes = 0
+        guard !localSearches.isEmpty else { return }
+        let ownLimit = context.limits.maxRetainedBytes ?? context.limits.maxMemory ?? .max
+        var counted = Set(replica.store.snapshot().map(\.serial))
+        for (id, search) in localSearches.sorted(by: { $0.key.number > $1.key.number }) {
+            let freed = search.segments.filter { !counted.contains($0.serial) }
+            let total = freed.reduce(retainedBytes) { $0 + $1.bytes }
+            if total <= min(ownLimit, context.memoryShare) {
+                retainedBytes = total
+                counted.formUnion(freed.map(\.serial))
+            } else {
+                closeSearch(id, context)
+                guard search.isBatchRequested else { continue }
+                let batch = GrepBatchMessage(state: .overloaded)
+                deliver(batch, of: search.request, to: search.peer, context)
+            }
+        }
     }
 
     /// The partitions that this node declines to search for a coordinator in `epoch`.
@@ -872,6 +905,7 @@ extension GrepCoordinator {
         guard !report.isCancelled, let search = localSearches[id] else { return }
         if search.isBatchRequested { return deliver(report, context) }
         localSearches[id]?.prefetched = report
+        if report.state.isFinal { localSearches[id]?.segments = [] }
     }
 
     private mutating func deliver(_ report: SearchResultBatch, _ context: NodeContext) {

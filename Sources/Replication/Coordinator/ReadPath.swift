@@ -868,7 +868,10 @@ extension ReadPath {
     ) -> Bool {
         guard context.limits.allowsFastPath else { return false }
         var found: RecordView?
-        switch replica.readLocally(key, hash.partition, hash, level: level, context) {
+        switch replica.readLocally(
+            key, hash.partition, hash, level: level,
+            isCounted: context.countsReads(of: id.session), context)
+        {
         case .needsCoordinator: return false
         case .absent: break
         case .value(let record): found = record

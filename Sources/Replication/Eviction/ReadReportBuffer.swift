@@ -87,7 +87,7 @@ final class ReadReportBuffer {
 extension NodeContext {
     /// Whether the reads of a session count for eviction.
     @inline(__always)
-    func countsReads(of session: UInt64) -> Bool {
+    package func countsReads(of session: UInt64) -> Bool {
         evicts && RequestOrigin(session: session) == .client
             && (noTouchSessions.isEmpty || !noTouchSessions.contains(session))
     }

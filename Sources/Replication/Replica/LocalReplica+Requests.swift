@@ -222,8 +222,7 @@ extension LocalReplica {
     /// until the next read or mutation of the store.
     package func readLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        level: GrepvineConsistency?,
-        _ context: NodeContext
+        level: GrepvineConsistency?, isCounted: Bool, _ context: NodeContext
     ) -> LocalRead {
         let level = level ?? context.configuration.readConsistency
         guard GrepvineKey.isReadable(key), canReadLocally(partition, level, context)
@@ -242,7 +241,7 @@ extension LocalReplica {
         guard !record.isWitness else { return .needsCoordinator }
         context.countRequest(for: key)
         context.metrics.reads.hits += 1
-        countRead(of: key, hash, context)
+        if isCounted { countRead(of: key, hash, context) }
         return .value(record)
     }
 
@@ -390,7 +389,7 @@ extension LocalReplica {
             if let atLeast, store.find(bytes, hash)?.version ?? .zero < atLeast {
                 return nil
             }
-            switch readLocally(bytes, partition, hash, level: level, context) {
+            switch readLocally(bytes, partition, hash, level: level, isCounted: true, context) {
             case .needsCoordinator: return nil
             case .absent: return .some(nil)
             case .value(let record):

@@ -280,6 +280,8 @@ public struct NodeLimits: Sendable {
     /// The memory in bytes for the store and the `MemoryAllowance` together; nil outside a
     /// container, where each use has only its own limit.
     package var maxTotalMemory: Int?
+    /// The bytes of freed segments that searches may keep in memory; nil for `maxMemory`.
+    package var maxRetainedBytes: Int?
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
     /// Whether a full cache keeps large values that are not popular on one owner only

@@ -83,7 +83,7 @@ package struct GrepOutcome: Hashable {
                 case .bytes:
                     "a node reached its scan limit (--max-bytes), or one document's hits"
                         + " exceed the reply size limit"
-                case .overloaded: "the replicas are running too many searches"
+                case .overloaded: "the replicas are running too many searches, or lack memory"
                 case .stale:
                     "the live replicas may have missed writes, or lack the version given by"
                         + " --at-least"

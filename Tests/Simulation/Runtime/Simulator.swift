@@ -557,6 +557,8 @@ extension Simulator {
         if plan.hasRandomSlices, seed % 4 == 1 {
             configuration.timeouts.briefRun = .microseconds(2)
         }
+        // Others close a search as soon as a segment of its snapshot is freed (rule G3).
+        if seed % 4 == 2 { configuration.limits.maxRetainedBytes = 0 }
         machine.process = SimulatedProcess(
             configuration: configuration, state: state, vault: vault, seed: seed,
             now: moment, records: machine.wal)

@@ -34,7 +34,14 @@ enum ClientSubcommands {
             else { throw .syntax }
             return .flag(node.unblock(target, withError: reason == "ERROR"))
         case ("CACHING", 3): return TrackingSubcommands.setCaching(client, arguments)
-        case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...): return .ok
+        case ("NO-TOUCH", 3):
+            switch String(argument: arguments[2]).uppercasedKeyword {
+            case "ON": node.context.noTouchSessions.insert(client.id)
+            case "OFF": node.context.noTouchSessions.remove(client.id)
+            default: throw .syntax
+            }
+            return .ok
+        case ("NO-EVICT", 3), ("CAPA", 3...): return .ok
         case ("HELP", 2): return .help("CLIENT", help)
         default: return .unknownSubcommand(subcommand, of: "CLIENT")
         }
@@ -53,6 +60,7 @@ enum ClientSubcommands {
             "Close the connections that match the address or filters.",
         "LIST [TYPE <type>] [ID <id> [<id> ...]]":
             "Return information about the Redis clients connected to this node.",
+        "NO-TOUCH (ON|OFF)": "Control whether eviction ignores the reads of this connection.",
         "REPLY <ON|OFF|SKIP>":
             "Turn replies on or off. SKIP suppresses the reply to the next command.",
         "SETINFO <LIB-NAME|LIB-VER> <value>": "Set the name or version of the client library.",

@@ -69,6 +69,7 @@ enum ConnectionCommands {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         node.stopTracking(client.id)
+        node.context.noTouchSessions.remove(client.id)
         client.commandStats.forget(client.id)
         client.openCaller(node: node)
         client.queue.setMode(.on)

@@ -1,0 +1,60 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineQueries
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Freed segments in the snapshots of searches (G3)")
+struct GrepSnapshotTests {
+    private static let keys = (10..<30).map { GrepvineKey("k\($0)") }
+
+    private func cluster(owners: Int) -> QuorumGrepCluster {
+        let test = QuorumGrepCluster(owners: owners) {
+            ($0.limits.maxMemory, $0.limits.searchBatchSize) = (1 << 24, 2)
+        }
+        for key in Self.keys { test.store(key, "needle", 1, on: Array([1, 2, 0].prefix(owners))) }
+        test.store("large", String(repeating: "x", count: 1 << 20), 1, on: [1])
+        return test
+    }
+
+    /// Frees the segment that the large value has to itself, and lets the owner notice.
+    private func freeSegment(in test: QuorumGrepCluster, share: Int) -> Int {
+        let owner = test.cluster.nodes[1].node
+        test.store("large", nil, 2, on: [1])
+        owner.context.setMemoryShare(share)
+        owner.greps.tick(owner.context, owner.replica)
+        return owner.greps.retainedBytes
+    }
+
+    @Test(
+        "above the share, the same owner continues after its last hit on a new snapshot",
+        arguments: [GrepQuery.Consistency.one, .quorum], [false, true])
+    func reopening(level: GrepQuery.Consistency, fits: Bool) {
+        let test = cluster(owners: level == .one ? 1 : 3)
+        let result = test.grep {
+            $0.consistency = level
+        } afterStep: { step in
+            guard step == 2 else { return }
+            let retained = freeSegment(in: test, share: fits ? 2 << 20 : 1 << 19)
+            #expect(fits ? retained > 1 << 20 : retained == 0)
+        }
+        #expect(result.isComplete && result.keys == Self.keys)
+        #expect(test.cluster.nodes[1].metrics.grep.searches == (fits ? 1 : 2))
+        #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
+    }
+
+    @Test("a search that is closed before its first hit is not repeated on the same owner")
+    func noProgress() {
+        let test = cluster(owners: 1)
+        let result = test.grep {
+            $0.consistency = .one
+        } afterSnapshots: {
+            #expect(freeSegment(in: test, share: 1 << 19) == 0)
+        }
+        #expect(result.keys.isEmpty && !result.isComplete)
+        #expect(test.cluster.nodes[1].metrics.grep.searches == 1)
+        #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
+    }
+}
