@@ -1,6 +1,7 @@
 """The budget for client memory, under clients that stall and clients that do not."""
 
 import concurrent.futures
+import contextlib
 import json
 import random
 import socket
@@ -162,3 +163,23 @@ def test_an_exec_reply_of_160_mb_is_delivered_with_the_default_settings(new_clus
         client.pipeline([["MULTI"], *[("GET", "document")] * 20, ("INCR", "commits")])
         *values, commits = client.call("EXEC")
     assert (values.count(DOCUMENT), commits) == (20, 1)
+
+
+def test_stalled_greps_do_not_each_keep_a_copy_of_the_store(new_cluster):
+    [node] = new_cluster("--max-memory", "64m", "--value-compression", "off").start(1)
+    keys, responses = [f"key{number:05}" for number in range(10_000)], []
+    with contextlib.ExitStack() as stack:
+        writer = stack.enter_context(Connection(node.resp))
+        for _ in range(10):
+            for start in range(0, len(keys), 500):
+                replies = writer.pipeline([("SET", key, LINES[0]) for key in keys[start:][:500]])
+                assert set(replies) == {b"OK"}
+            reader = stack.enter_context(contextlib.closing(node.connect_http()))
+            reader.request("GET", "/v1/grep?pattern=line")
+            responses.append(reader.getresponse())
+            responses[-1].peek()
+        # The ten snapshots have 400 MB.
+        assert node.resident_bytes(peak=True) >> 20 <= 280
+        for response in responses:
+            *hits, summary = map(json.loads, response.read().splitlines())
+            assert summary["complete"] and [hit["key"] for hit in hits] == keys

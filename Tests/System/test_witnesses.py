@@ -4,6 +4,8 @@ import base64
 import json
 import os
 
+import pytest
+
 from harness import Connection, call, run, wait_until
 
 CACHE = "--max-memory", "16m", "--eviction", "s3fifo"
@@ -137,3 +139,16 @@ def test_exports_do_not_make_values_popular(new_cluster, tmp_path):
     for _ in range(10):
         cluster.require("export", str(tmp_path / "keys.ndjson"))
     assert call(first.resp, "DBSIZE") > 0.99 * keys and single_copies(first) > 0.97 * singles
+
+
+@pytest.mark.parametrize("node_count", [1, 3])
+def test_reads_without_touch_do_not_save_a_key(new_cluster, node_count):
+    node, *_ = new_cluster(*CACHE, "--witnesses", "off").start(node_count)
+    write(node, ["touched", "untouched"])
+    with Connection(node.resp) as client:
+        for start in range(0, 2 * len(KEYS), 100):
+            for mode, key in ("ON", "untouched"), ("OFF", "touched"):
+                assert client.call("CLIENT", "NO-TOUCH", mode) == b"OK"
+                client.call("GET", key)
+            write(node, [f"key{number}" for number in range(start, start + 100)])
+    assert hits(node, ["touched", "untouched"]) == ["touched"]
