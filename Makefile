@@ -39,7 +39,7 @@ RELEASED = $(CURDIR)/.build/release
 # The optimised tests and the simulator need the planted bugs, and run with exclusivity checks. This
 # build has its own directory, so that it can run beside the debug build.
 release-all sim: export TEST_BUILD = 1
-CHECKED_FLAGS = $(RELEASE_FLAGS) --scratch-path .build/checked
+CHECKED_FLAGS = $(RELEASE_FLAGS) -Xswiftc -use-ld=lld --scratch-path .build/checked
 CHECKED = $(CURDIR)/.build/checked/release
 # Instrumented modules have their own build directory. SwiftPM passes the sanitizers one by one, in
 # any order, and the Swift compiler uses only its last -sanitize, so the last one names both.

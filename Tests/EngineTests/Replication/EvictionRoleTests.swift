@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineSimulation
 import GrepvineStorage
+import GrepvineTransport
 import TestSupport
 import Testing
 
@@ -114,6 +115,34 @@ struct EvictionRoleTests {
         for number in 0..<60 { _ = cluster.call([["SET", "lasting\(number)", Self.value]]) }
         #expect(cluster.nodes[1].metrics.overloaded == 0)
         #expect(cluster.value(of: "lasting59", at: 1) == Self.value)
+    }
+
+    @Test(
+        "a node that has missed writes defers, except while partitions move (E2)",
+        arguments: [false, true])
+    func missedWrites(hasPlan: Bool) throws {
+        let cluster = makeCluster()
+        let (sender, test) = (cluster.nodes[0].node.id, cluster.nodes[1])
+        let old = try #require(test.topology)
+        if hasPlan {
+            var state = RebalanceState()
+            state.plan = RebalancePlan(
+                target: old.owners, origin: old.owners, originReplicas: old.replicas,
+                originWeights: old.members.map(\.weight), originCopies: old.replicas, moveCount: 1,
+                epoch: old.epoch, isRollback: false)
+            test.node.context.route(
+                by: Topology(
+                    cluster: old.cluster, clusterID: old.clusterID, epoch: old.epoch,
+                    replicas: old.replicas, members: old.members, owners: old.owners,
+                    rebalance: state))
+        }
+        let header = FrameHeader(kind: PeerMessageKind.behind.rawValue, requestID: 0)
+        ReplicaBehindMessage(owner: test.node.id, partitions: PartitionSet([Partition(of: "k")]))
+            .encoded().withUnsafeBytes {
+                test.node.handle(.frame(header, body: $0, from: sender), at: test.now)
+            }
+        #expect(test.node.replica.partitions.behindCount == 1)
+        #expect(deferring(in: cluster) == [false, !hasPlan, false])
     }
 
     @Test("no node defers if all were absent (E2)")

@@ -1113,8 +1113,9 @@ extension AntiEntropy {
             for partition in message.partitions.elements where context.isOwner(of: partition) {
                 replica.markBehind(partition, context)
             }
-            // The writes that a full node rejects must not prolong its catch-up.
-            if !replica.evictionRole.isCatchingUp { replica.recordAbsence(context) }
+            // A replica that is present misses writes too, if it is full or its epoch differs.
+            let mayHaveRejected = replica.evictionRole.isCatchingUp || context.topology?.plan != nil
+            if !mayHaveRejected { replica.recordAbsence(context) }
             return replica.partitions.missed.compareSoon()
         }
         for partition in message.partitions.elements where context.isOwner(of: partition) {

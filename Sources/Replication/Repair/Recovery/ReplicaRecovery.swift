@@ -523,23 +523,17 @@ extension ReplicaRecovery {
         context.warn("partitions-reset", ["reason": "several owners restarted together"])
     }
 
-    /// Logs the end of recovery, as a warning if the data was lost because all owners of an
-    /// in-memory cluster restarted together.
+    /// Logs the end of recovery, as a warning if no other owner had the data in memory.
     private mutating func logRecoveryFinished(_ context: NodeContext, _ replica: LocalReplica) {
         restartedAt = nil
         let documents = LogValue.count(replica.store.statistics.liveKeys)
         guard !replica.isPersistent, !peerWasInSync.values.contains(true) else {
             return context.log(.info, "recovery-finished", ["documents": documents])
         }
-        context.log(
-            .warning, "recovery-finished",
-            [
-                "documents": documents,
-                "hint": .text(
-                    "no other replica had the data: records are kept only in memory and"
-                        + " all replicas restarted together; restart nodes one at a time and"
-                        + " wait until each is ready"),
-            ])
+        let hint =
+            "no other replica had the data: records are kept only in memory, and all replicas"
+            + " restarted or stopped together; replace one node at a time, and wait for each"
+        context.log(.warning, "recovery-finished", ["documents": documents, "hint": .text(hint)])
     }
 }
 
