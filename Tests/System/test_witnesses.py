@@ -1,12 +1,14 @@
 """Full caches that keep one copy of the values that are rarely read."""
 
 import base64
+import contextlib
+import itertools
 import json
 import os
 
 import pytest
 
-from harness import Connection, call, run, wait_until
+from harness import Connection, call, repeating, run, wait_until
 
 CACHE = "--max-memory", "16m", "--eviction", "s3fifo"
 # These have 20 MB, so they fit into three nodes only with witnesses.
@@ -94,6 +96,26 @@ def test_a_stopping_node_hands_over_its_values(new_cluster):
     assert first.stop() == 0 and "leave-failed" not in first.log()
     cluster.await_members()
     assert len(hits(second, before)) > 0.98 * len(before)
+
+
+@pytest.mark.slow
+def test_a_full_cache_that_halves_under_writes_rejects_nothing(new_cluster):
+    cluster = new_cluster("--max-memory", "128m", "--eviction", "s3fifo", "--leave-timeout", "90s")
+    nodes = cluster.start(6)
+    staying, stopping = nodes[:3], nodes[3:]
+    write(staying[0], [f"old{number}" for number in range(200_000)])
+    numbers = itertools.count()
+    with contextlib.ExitStack() as stack:
+        for node in staying * 3:
+            client = stack.enter_context(Connection(node.resp))
+            stack.enter_context(repeating(
+                lambda client=client: client.call("SET", f"new{next(numbers)}", os.urandom(4000)),
+                pause=0.02))
+        for node in stopping:
+            node.process.terminate()
+        assert [node.wait() for node in stopping] == [0, 0, 0]
+    for node in nodes:
+        assert "memory-full" not in node.log() and "leave-failed" not in node.log()
 
 
 def test_turning_witnesses_off_restores_all_copies(new_cluster):
