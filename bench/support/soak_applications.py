@@ -26,7 +26,9 @@ CUSTOMERS, ROWS, UPDATED_SHARE, BUCKET_TIME = 1000, 32, 0.02, 10
 # The size of an LRU cache in this process, whose hits show how the trace itself varies. It is about
 # the number of keys that the cluster holds for one application.
 REFERENCE_KEYS = 40_000
-ERASURE_TIME = 300
+# Moved values have no index yet, and searches yield the CPU to requests. On two busy cores, the
+# preview of an erasure can therefore take as long as a move.
+ERASURE_TIMEOUT = 300
 
 # A read has the oldest revision that it may return, and a write its own revision and address.
 Request = collections.namedtuple("Request", "key bucket started revision email", defaults=[None])
@@ -196,14 +198,12 @@ class Erasure(Client):
             self.customers.generations[key % CUSTOMERS] += 1
         wait_until(f"the writes of {email} end", lambda: not any(
             email in list(each.writing.values()) for each in self.applications))
-        wait_until(f"{email} is erased", lambda: self.erase(email), ERASURE_TIME, pause=2)
+        wait_until(f"{email} is erased", lambda: self.erase(email), ERASURE_TIMEOUT, pause=2)
         self.customers.erased_at[email] = time.time()
 
     def erase(self, email):
-        # Moved values have no index yet, and searches yield the CPU to requests. On two busy cores,
-        # the preview alone can therefore take as long as a move.
         code, output = run(BINARY, "grep", "-F", email, "--delete", "--yes", "--server",
-                           SERVICE_NAME, "--tls-dir", self.cluster.certs, timeout=ERASURE_TIME)
+                           SERVICE_NAME, "--tls-dir", self.cluster.certs, timeout=ERASURE_TIMEOUT)
         self.counts[f"erasures with exit code {code}"] += 1
         if code not in (0, 1):
             print(f"{time.strftime('%T')} an erasure will be repeated: {output}", file=sys.stderr)

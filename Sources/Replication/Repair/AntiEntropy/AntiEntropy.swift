@@ -1113,7 +1113,7 @@ extension AntiEntropy {
             for partition in message.partitions.elements where context.isOwner(of: partition) {
                 replica.markBehind(partition, context)
             }
-            // A replica that is present misses writes too, if it is full or its epoch differs.
+            // Writes that this node rejected, for lack of memory or in a move, show no absence.
             let mayHaveRejected = replica.evictionRole.isCatchingUp || context.topology?.plan != nil
             if !mayHaveRejected { replica.recordAbsence(context) }
             return replica.partitions.missed.compareSoon()

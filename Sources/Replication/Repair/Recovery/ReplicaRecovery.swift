@@ -532,7 +532,7 @@ extension ReplicaRecovery {
         }
         let hint =
             "no other replica had the data: records are kept only in memory, and all replicas"
-            + " restarted or stopped together; replace one node at a time, and wait for each"
+            + " restarted or stopped together; restart one at a time, and wait until it is ready"
         context.log(.warning, "recovery-finished", ["documents": documents, "hint": .text(hint)])
     }
 }
