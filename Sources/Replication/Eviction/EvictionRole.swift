@@ -21,7 +21,7 @@ struct EvictionRole {
     private var reserveDeadline = Instant.start
     /// The partitions in which the store decides; nil until it is configured.
     private var deciding: PartitionSet?
-    /// Incoming partitions whose copy did not fit, and which must therefore shrink.
+    /// Partitions whose incoming copy or values did not fit during a plan, and which must shrink.
     private var overflowing = PartitionSet()
 
     /// The longest catch-up. By its end, the node has seen enough reads to choose for itself.
@@ -50,6 +50,8 @@ struct EvictionRole {
             if deadline + Self.gracePeriod <= now { catchUp = nil }
         }
         if context.topology?.plan == nil, !overflowing.isEmpty { overflowing = PartitionSet() }
+        // The other owners make room only for the share that this node had before the plan.
+        if !overflowing.isEmpty, lacksReads(at: now) { catchUp?.deadline = now }
         configure(&store, context)
         invariant(
             !isDeferring || isCatchingUp && deciding?.isEmpty == true, rule: "E2",

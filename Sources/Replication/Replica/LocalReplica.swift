@@ -505,7 +505,10 @@ extension LocalReplica {
     func restore(_ value: RecordView, _ context: NodeContext) -> Bool {
         let hash = store.hash(of: value)
         guard store.witness(of: value.key, hash)?.version == value.version else { return true }
-        guard store.restore(value, hash: hash) else { return false }
+        guard store.restore(value, hash: hash) else {
+            evictionRole.recordOverflow(of: hash.partition)
+            return false
+        }
         context.metrics.restoredValues += 1
         return true
     }
