@@ -5,6 +5,8 @@ import contextlib
 import itertools
 import json
 import os
+import signal
+import time
 
 import pytest
 
@@ -99,7 +101,8 @@ def test_a_stopping_node_hands_over_its_values(new_cluster):
 
 
 @pytest.mark.slow
-def test_a_full_cache_that_halves_under_writes_rejects_nothing(new_cluster):
+@pytest.mark.parametrize("pause", [0, 2])
+def test_a_full_cache_that_halves_under_writes_fails_none_of_them(new_cluster, pause):
     cluster = new_cluster("--max-memory", "128m", "--eviction", "s3fifo", "--leave-timeout", "90s")
     nodes = cluster.start(6)
     staying, stopping = nodes[:3], nodes[3:]
@@ -113,9 +116,15 @@ def test_a_full_cache_that_halves_under_writes_rejects_nothing(new_cluster):
                 pause=0.02))
         for node in stopping:
             node.process.terminate()
+        if pause:
+            wait_until("a plan runs", lambda: "rebalance-started" in staying[1].log())
+            staying[1].process.send_signal(signal.SIGSTOP)
+            time.sleep(pause)
+            staying[1].process.send_signal(signal.SIGCONT)
         assert [node.wait() for node in stopping] == [0, 0, 0]
-    for node in nodes:
-        assert "memory-full" not in node.log() and "leave-failed" not in node.log()
+    assert not any("leave-failed" in node.log() for node in stopping)
+    # A node that was paused defers until the first incoming copy does not fit.
+    assert pause or not any("memory-full" in node.log() for node in nodes)
 
 
 def test_turning_witnesses_off_restores_all_copies(new_cluster):

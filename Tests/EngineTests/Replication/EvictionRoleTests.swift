@@ -31,6 +31,19 @@ struct EvictionRoleTests {
         test.node.withReplica { $0.recordAbsence($1) }
     }
 
+    private func beginPlan(on test: TestNode) throws {
+        let old = try #require(test.topology)
+        var state = RebalanceState()
+        state.plan = RebalancePlan(
+            target: old.owners, origin: old.owners, originReplicas: old.replicas,
+            originWeights: old.members.map(\.weight), originCopies: old.replicas, moveCount: 1,
+            epoch: old.epoch, isRollback: false)
+        test.node.context.route(
+            by: Topology(
+                cluster: old.cluster, clusterID: old.clusterID, epoch: old.epoch,
+                replicas: old.replicas, members: old.members, owners: old.owners, rebalance: state))
+    }
+
     @Test(
         "a hit is reported to the other owners, and a miss or a write is not (E2)", .long,
         arguments: [
@@ -123,19 +136,7 @@ struct EvictionRoleTests {
     func missedWrites(hasPlan: Bool) throws {
         let cluster = makeCluster()
         let (sender, test) = (cluster.nodes[0].node.id, cluster.nodes[1])
-        let old = try #require(test.topology)
-        if hasPlan {
-            var state = RebalanceState()
-            state.plan = RebalancePlan(
-                target: old.owners, origin: old.owners, originReplicas: old.replicas,
-                originWeights: old.members.map(\.weight), originCopies: old.replicas, moveCount: 1,
-                epoch: old.epoch, isRollback: false)
-            test.node.context.route(
-                by: Topology(
-                    cluster: old.cluster, clusterID: old.clusterID, epoch: old.epoch,
-                    replicas: old.replicas, members: old.members, owners: old.owners,
-                    rebalance: state))
-        }
+        if hasPlan { try beginPlan(on: test) }
         let header = FrameHeader(kind: PeerMessageKind.behind.rawValue, requestID: 0)
         ReplicaBehindMessage(owner: test.node.id, partitions: PartitionSet([Partition(of: "k")]))
             .encoded().withUnsafeBytes {
@@ -143,6 +144,33 @@ struct EvictionRoleTests {
             }
         #expect(test.node.replica.partitions.behindCount == 1)
         #expect(deferring(in: cluster) == [false, !hasPlan, false])
+    }
+
+    @Test(
+        "a node stops deferring when a partition that moves to it does not fit (E2)",
+        arguments: [false, true])
+    func overflow(isIncoming: Bool) throws {
+        let cluster = makeCluster(owners: 2)
+        let test = cluster.nodes[1]
+        _ = cluster.call([["SET", "k", Self.value]])
+        let copies = cluster.nodes.compactMap { $0.node.store.find("k")?.record }
+        var record = try #require(copies.first)
+        try beginPlan(on: test)
+        recordAbsence(of: test)
+        var merged = RepairMergeResult()
+        for number in 0..<5000 where !merged.isFull {
+            record.key = GrepvineKey("k\(number)")
+            guard test.node.context.isOwner(of: Partition(of: record.key)) != isIncoming else {
+                continue
+            }
+            record.encoded().withUnsafeBytes { bytes in
+                let copy = RecordView(start: bytes.baseAddress!)
+                test.node.withReplica { $0.merge(copy: copy, from: .none, &merged, $1) }
+            }
+        }
+        #expect(merged.isFull)
+        test.node.withReplica { $0.beginMaintenance($1) }
+        #expect(deferring(in: cluster) == [false, !isIncoming, false])
     }
 
     @Test("no node defers if all were absent (E2)")
