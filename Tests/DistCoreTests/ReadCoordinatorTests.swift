@@ -393,4 +393,18 @@ struct ReadCoordinatorTests {
         #expect(quorumFailure.missing == [node(1), node(2)])
         #expect(read.timeOut() == .wait)
     }
+
+    @Test("a timeout during read repair does not claim that replies are missing")
+    func timeoutInRepair() {
+        var read = Self.read(.quorum)
+        _ = read.receive(Self.valueReply(4), from: node(0))
+        _ = read.receive(Self.valueReply(3), from: node(1))
+        guard case .finish(.failed(let quorumFailure)) = read.timeOut() else {
+            Issue.record("no end")
+            return
+        }
+        #expect(
+            quorumFailure.failure().message.hasPrefix(
+                "QUORUM needs 2 of 3 replicas, 2 replied, but too few confirmed the value"))
+    }
 }

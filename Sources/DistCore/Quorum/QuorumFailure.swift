@@ -80,9 +80,9 @@ package struct QuorumFailure: Hashable, Sendable {
         if code == .stale { return "no replica that replied has the requested version" + detail }
         // A request that was rejected before it was sent counts live replicas instead of replies.
         let countsLive = code == .unavailable && isDefinite && reached + missing.count == owners
-        let progress = countsLive ? "available" : "replied"
+        let replied = reached < needed ? "replied" : "replied, but too few confirmed the value"
         return "\(level.rawValue) needs \(needed) of \(owners.counted("replica")),"
-            + " \(reached) \(progress)\(detail)"
+            + " \(reached) \(countsLive ? "available" : replied)\(detail)"
     }
 
     private static func list(_ names: [String]) -> String { names.joined(separator: ", ") }
