@@ -151,24 +151,21 @@ struct EvictionRoleTests {
         arguments: [false, true])
     func overflow(isIncoming: Bool) throws {
         let cluster = makeCluster(owners: 2)
-        let test = cluster.nodes[1]
+        let test = cluster.nodes[isIncoming ? 0 : 1]
         _ = cluster.call([["SET", "k", Self.value]])
-        let copies = cluster.nodes.compactMap { $0.node.store.find("k")?.record }
-        var record = try #require(copies.first)
+        let stored = cluster.nodes[1].node.store.find("k")?.record
+        var record = try #require(stored)
         try beginPlan(on: test)
         recordAbsence(of: test)
         var merged = RepairMergeResult()
         for number in 0..<5000 where !merged.isFull {
             record.key = GrepvineKey("k\(number)")
-            guard test.node.context.isOwner(of: Partition(of: record.key)) != isIncoming else {
-                continue
-            }
             record.encoded().withUnsafeBytes { bytes in
                 let copy = RecordView(start: bytes.baseAddress!)
                 test.node.withReplica { $0.merge(copy: copy, from: .none, &merged, $1) }
             }
         }
-        #expect(merged.isFull)
+        #expect(merged.isFull && deferring(in: cluster) == [isIncoming, !isIncoming, false])
         test.node.withReplica { $0.beginMaintenance($1) }
         #expect(deferring(in: cluster) == [false, !isIncoming, false])
     }
