@@ -132,6 +132,8 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The earliest time at which the status is next sampled for `events`.
     var nextStatus = Instant.start
     var departure = Departure()
+    /// Why the node has shut down without handing over its partitions, although it tried to.
+    package var leaveFailure: String?
     /// Whether the node stops because it has left the cluster.
     private(set) var hasLeft = false
     /// Whether the node stops without any of the work of a shutdown.

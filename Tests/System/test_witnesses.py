@@ -45,8 +45,8 @@ def single_copies(node):
     return json.loads(node.get("/v1/status"))["single_copy_keys"]
 
 
-def full_cache(new_cluster):
-    cluster = new_cluster(*CACHE)
+def full_cache(new_cluster, *flags):
+    cluster = new_cluster(*CACHE, *flags)
     first, *_ = cluster.start(3)
     write(first, POPULAR)
 
@@ -100,6 +100,13 @@ def test_a_stopping_node_hands_over_its_values(new_cluster):
     assert len(hits(second, before)) > 0.98 * len(before)
 
 
+def test_a_handover_that_runs_out_of_time_exits_with_3(new_cluster):
+    first, *_ = full_cache(new_cluster, "--leave-timeout", "1ms").members
+    assert first.stop() == 3
+    last_line = first.log().splitlines()[-1]
+    assert "the handover failed" in last_line and "only this node has are lost" in last_line
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("pause", [0, 2])
 def test_a_full_cache_that_halves_under_writes_fails_none_of_them(new_cluster, pause):
@@ -147,7 +154,7 @@ def test_single_copies_that_outlast_their_policy_cause_warnings(new_cluster):
     code, output = run("sh", "-c", '"$@" 2>&1', "sh", *cluster.cli(
         "config", "set", "eviction", "noeviction"))
     assert code == 0 and "values with one copy" in output
-    assert first.stop() == 0 and "the values that only this node has are lost" in first.log()
+    assert first.stop() == 3 and "the values that only this node has are lost" in first.log()
 
 
 def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):

@@ -276,20 +276,17 @@ extension GrepvineServer {
                 failure.message += node.rebalanceObstacles.map { "; \($0)" }.joined()
             }
             var isUsual = node.isStopping && failure.code == .badRequest
-            if isUsual, node.store.hasWitnesses, !node.context.usesWitnesses {
+            if node.isStopping, node.store.hasWitnesses, !isUsual || !node.context.usesWitnesses {
                 isUsual = false
                 failure.message += "; the values that only this node has are lost"
             }
             logEvent(
                 isUsual ? .info : .warning, isUsual ? "leave-skipped" : "leave-failed",
                 ["reason": .text(failure.message)])
-            for request in requests {
-                if let caller = request.caller {
-                    caller.resume(throwing: failure)
-                } else {
-                    beginShutdown()
-                }
-            }
+            for request in requests { request.caller?.resume(throwing: failure) }
+            guard requests.contains(where: { $0.caller == nil }) else { return }
+            if !isUsual { leaveFailure = failure.message }
+            beginShutdown()
         }
     }
 }

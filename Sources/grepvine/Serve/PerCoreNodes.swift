@@ -82,12 +82,14 @@ enum PerCoreNodes {
         try throwFirstFailure(of: servers)
     }
 
-    /// Throws if one of the servers, which have all stopped, did so because of a failure.
+    /// Throws if one of the servers, which have all stopped, has failed or could not leave.
     static func throwFirstFailure(of servers: [GrepvineServer]) throws(CommandError) {
         for server in servers {
             guard let failure = server.failure else { continue }
             throw CommandError(failure, server.isFailureTemporary ? .temporaryFailure : .failure)
         }
+        guard let reason = servers.compactMap(\.leaveFailure).first else { return }
+        throw CommandError("the handover failed: \(reason)", .partial)
     }
 }
 

@@ -23,7 +23,7 @@ extension Command {
             "SIGTERM or SIGINT shuts the node down gracefully; a second signal exits immediately."
                 + " A node without --data first hands its partitions to the other members.",
             "Exit code 2 means that a restart cannot help, as with invalid settings. Code 5 means"
-                + " that it may, as with a port that is in use.",
+                + " that it may, as with a port that is in use. Code 3 follows a failed handover.",
         ]
     ) { invocation in
         let plan = try ServePlan(invocation.values, invocation.console)
