@@ -9,6 +9,22 @@ import Testing
 
 @Suite("Command output")
 struct OutputFormatTests {
+    @Test("only a completed job accounts for the counted documents that it did not find")
+    func unseenDocuments() {
+        let work = GrepJob(GrepQuery("needle"), .delete, expectedCount: 450)
+        var part = JobPart(range: 0..<1)
+        part.counts = JobCounts(applied: 161, skipped: 2)
+        let progress = [Job.State.completed, .running].map { state in
+            let now = GrepvineTime(milliseconds: 1)
+            return Job(
+                id: "j", .grep(work), owner: JobOwner(name: "ann", generation: 1), createdAt: now,
+                updatedAt: now, state: state, parts: [part], errors: []
+            ).progress
+        }
+        let counts = "161 of 450 documents deleted, 2 changed meanwhile, "
+        #expect(progress == [counts + "287 gone or rewritten", counts + "0 of 1 part done"])
+    }
+
     private let member = {
         var member = MemberStatus(
             id: NodeID(high: 0xab << 56, low: 1), name: "n\"1",

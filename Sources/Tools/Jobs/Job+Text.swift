@@ -15,18 +15,18 @@ extension Job {
             return isFinished ? text : text + ", \(position / max(1, parts.count)) % done"
         }
         let counts = counts
-        var (documents, verb) = (counts.applied.counted("document", grouped: true), "stored")
+        var (total, verb): (Int?, String) = (nil, "stored")
         if case .grep(let work) = specification {
+            total = work.expectedCount
             verb = work.action == .delete ? "deleted" : "set to expire"
-            if let total = work.expectedCount?.counted("document", grouped: true) {
-                documents = "\(counts.applied.grouped) of \(total)"
-            }
         }
-        var text = "\(documents) \(verb)"
+        let documents = (total ?? counts.applied).counted("document", grouped: true)
+        var text = (total == nil ? "" : "\(counts.applied.grouped) of ") + "\(documents) \(verb)"
+        let unseen = (total ?? 0) - counts.applied - counts.skipped - counts.rejected
         let others: KeyValuePairs<String, Int> = [
             "changed meanwhile": counts.skipped, "rejected": counts.rejected,
             "left alone": counts.untested, "not recognized": counts.unrecognized,
-            "unreadable": counts.unreadable,
+            "unreadable": counts.unreadable, "gone or rewritten": state == .completed ? unseen : 0,
         ]
         for (label, count) in others where count > 0 { text += ", \(count.grouped) \(label)" }
         guard state != .completed else { return text }
@@ -107,10 +107,8 @@ extension Job {
 
     /// Replaces control characters, because other users' text reaches an administrator's terminal.
     static func printable(_ text: String) -> String {
-        let scalars = text.unicodeScalars.map {
-            $0.properties.generalCategory == .control ? "?" : $0
-        }
-        return String(String.UnicodeScalarView(scalars))
+        let safe = text.unicodeScalars.map { $0.properties.generalCategory == .control ? "?" : $0 }
+        return String(String.UnicodeScalarView(safe))
     }
 }
 
