@@ -64,8 +64,8 @@ package struct ClusterHealth: Sendable {
                 return []
             }
             return [
-                "the cluster has members for only \(copies) of its \(topology.replicas) replicas;"
-                    + " add a node, or run: grepvine config set replicas \(copies)"
+                "there are members for only \(copies) of the \(topology.replicas) replicas; add"
+                    + " a node or, to stay this small, run: grepvine config set replicas \(copies)"
             ]
         }
         let short = Partition.all.count { topology.establishedOwners(of: $0).count < copies }
