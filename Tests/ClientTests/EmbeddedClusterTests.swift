@@ -1,8 +1,9 @@
+import Foundation
 import GrepvineTesting
 import TestSupport
 import Testing
 
-@Suite("Clusters of embedded nodes", .long, .timeLimit(.minutes(5)))
+@Suite("Clusters of embedded nodes", .long, .timeLimit(.minutes(10)))
 struct EmbeddedClusterTests {
     private static let keys = (0..<50).map { GrepvineKey("key-\($0)") }
 
@@ -77,7 +78,12 @@ struct EmbeddedClusterTests {
             try await server.whenReady()
         }
         for number in 0..<3 { try await start(number) }
-        let client = try instances[2].server.makeClient()
+        // Thread Sanitizer needs over a minute for each replacement, and delays requests beyond the
+        // default timeout. Under it, only the instance with the client is replaced.
+        let isSanitized = ProcessInfo.processInfo.environment["TSAN_OPTIONS"] != nil
+        let client = try instances[isSanitized ? 0 : 2].server.makeClient {
+            if isSanitized { $0.timeout = .seconds(60) }
+        }
         try await fill(client)
         let load = Task {
             for count in Int64(1)... {
@@ -87,7 +93,7 @@ struct EmbeddedClusterTests {
             }
         }
         defer { load.cancel() }
-        for number in 3..<12 {
+        for number in isSanitized ? 3..<4 : 3..<12 {
             try await start(number)
             let old = instances.removeFirst()
             old.task.cancel()
