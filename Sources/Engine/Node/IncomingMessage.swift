@@ -295,12 +295,12 @@ struct IncomingMessage {
 
     private func deliverTopology(to node: Node) throws(Malformed) {
         // Every peer sends each new topology, so most of them need not be decoded.
-        guard epoch != node.context.epoch || node.context.topology?.plan == nil else {
-            return node.formation.stopWaiting(for: sender)
+        if epoch != node.context.epoch || node.context.topology?.plan == nil {
+            node.adopt(try decode(TopologyMessage.self).topology)
         }
-        let topology = try decode(TopologyMessage.self).topology
+        // A newer topology that this node refuses must not make it ask again at once.
+        if let current = node.context.topology, current.epoch < epoch { return }
         node.formation.stopWaiting(for: sender)
-        node.adopt(topology)
     }
 
     private func deliverPull(to node: Node) throws(Malformed) {
