@@ -35,14 +35,16 @@ struct NonOwnerCoordinatorTests {
         _ = sent(.write)
     }
 
-    private static func topology(_ epoch: UInt64, order: [UInt16] = [1, 2, 3]) -> Topology? {
+    private static func topology(
+        _ epoch: UInt64, order: [UInt16] = [1, 2, 3], clusterID: NodeID = NodeID(high: 9, low: 9)
+    ) -> Topology? {
         let members = ([NodeID(high: 1, low: 1)] + owners).map { id in
             Member(
                 id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1),
                 bootEpoch: 7)
         }
         return Topology(
-            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: epoch, replicas: 3,
+            cluster: "grepvine", clusterID: clusterID, epoch: epoch, replicas: 3,
             members: members, ownerTable: (0..<Partition.count).flatMap { _ in order })
     }
 
@@ -64,9 +66,10 @@ struct NonOwnerCoordinatorTests {
     }
 
     private func receive(
-        _ kind: PeerMessageKind, _ number: UInt64, _ body: [UInt8], from peer: NodeID
+        _ kind: PeerMessageKind, _ number: UInt64, _ body: [UInt8], from peer: NodeID,
+        epoch: UInt64 = Self.epoch
     ) {
-        let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: Self.epoch)
+        let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: epoch)
         body.withUnsafeBytes {
             test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
         }
@@ -195,6 +198,20 @@ struct NonOwnerCoordinatorTests {
             receive(.topology, epoch, body, from: Self.owners[0])
         }
         #expect(test.topology?.epoch == 6)
+    }
+
+    @Test("a newer topology that was refused is requested again only after the retry interval (P4)")
+    func refusedTopology() throws {
+        let foreign = try #require(Self.topology(6, clusterID: NodeID(high: 8, low: 8)))
+        let body = TopologyMessage(foreign).encoded()
+        for _ in 0..<2 {
+            test.advance(test.node.context.timeouts.retry)
+            for number in 1...UInt64(3) {
+                receive(.topology, number, body, from: Self.owners[0], epoch: foreign.epoch)
+            }
+            #expect(sent(.topologyPull).count == 1)
+        }
+        #expect(test.topology?.epoch == Self.epoch)
     }
 
     @Test(
