@@ -7,14 +7,14 @@ package struct RegisterVotes: Hashable, Sendable, WireStruct {
 
     /// The highest ballot promised. Proposals with lower ballots are rejected.
     var promised = GrepvineVersion.zero
-    var accepted: Proposal?
+    package var accepted: Proposal?
 
     /// A topology that was proposed under a ballot.
-    struct Proposal: Hashable, Sendable, WireStruct {
-        static let layout = WireLayout(Self.init, \.ballot, \.topology)
+    package struct Proposal: Hashable, Sendable, WireStruct {
+        package static let layout = WireLayout(Self.init, \.ballot, \.topology)
 
-        var ballot: GrepvineVersion
-        var topology: Topology
+        package var ballot: GrepvineVersion
+        package var topology: Topology
     }
 
     /// Keeps the higher promise and the proposal with the higher ballot.

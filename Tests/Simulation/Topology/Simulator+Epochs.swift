@@ -21,6 +21,9 @@ extension Simulator {
         _ state: PersistedNodeState, of machine: SimulatedMachine, _ process: SimulatedProcess
     ) {
         process.isVoter = state.votes != nil
+        if let proposal = state.votes?.accepted {
+            topologies.recordVote(of: machine.id, for: proposal)
+        }
         guard plan.topologyScript != nil, let new = state.topology, new.epoch != process.epoch
         else { return }
         checkHistory(of: machine, process, in: new)
@@ -31,6 +34,11 @@ extension Simulator {
             followers.markUnproven(machine.index)
         }
         log { "\(machine.name) adopts epoch \(new.epoch)" }
+        recordDecision(new, learnedBy: machine)
+    }
+
+    /// Checks a topology that the council has decided, and reacts to it if it is new.
+    private func recordDecision(_ new: Topology, learnedBy machine: SimulatedMachine) {
         let old = topologies.latest
         if !topologies.record(new) {
             violations.append(
@@ -137,6 +145,11 @@ extension Simulator {
     /// - Parameter haltReason: Why the node halts; nil for a graceful shutdown.
     func requestStop(of machine: SimulatedMachine, _ process: SimulatedProcess, haltReason: String?)
     {
+        // A member that completes the proposal of its own removal learns of the decision before any
+        // other node, and never adopts it.
+        if let chosen = topologies.chosen, chosen.member(machine.id) == nil {
+            recordDecision(chosen, learnedBy: machine)
+        }
         guard !machine.isInService else {
             return violations.append(
                 "\(machine.name) halted: \(haltReason ?? "it shut down although it is a member")")

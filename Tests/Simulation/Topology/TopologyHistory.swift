@@ -1,10 +1,15 @@
 import GrepvineDistCore
+import GrepvineReplication
 
 /// Every topology that a node has adopted in a run with a `TopologyScript`.
 struct TopologyHistory {
     private var byEpoch: [UInt64: Topology] = [:]
     /// The topology with the highest epoch.
     private(set) var latest: Topology?
+    /// The voters that have accepted each ballot for the successor of `latest`.
+    private var voters: [GrepvineVersion: Set<NodeID>] = [:]
+    /// The successor that a majority of the council has accepted, and no node has adopted yet.
+    private(set) var chosen: Topology?
 
     /// The fewest owners that a partition has had in any epoch; nil if none has been recorded.
     var fewestOwners: Int? {
@@ -17,8 +22,17 @@ struct TopologyHistory {
     mutating func record(_ topology: Topology) -> Bool {
         if let known = byEpoch[topology.epoch] { return known.digest == topology.digest }
         byEpoch[topology.epoch] = topology
-        if topology.epoch > latest?.epoch ?? 0 { latest = topology }
+        if topology.epoch > latest?.epoch ?? 0 { (latest, voters, chosen) = (topology, [:], nil) }
         return true
+    }
+
+    /// Records that a node has accepted a proposal.
+    mutating func recordVote(of node: NodeID, for proposal: RegisterVotes.Proposal) {
+        guard let latest, proposal.topology.epoch == latest.epoch + 1, latest.council.contains(node)
+        else { return }
+        let accepted = voters[proposal.ballot, default: []].union([node])
+        voters[proposal.ballot] = accepted
+        if accepted.count * 2 > latest.council.count { chosen = proposal.topology }
     }
 
     /// Forgets another topology of the same epoch and all later ones, if one member decided them.
@@ -31,6 +45,7 @@ struct TopologyHistory {
             })
         else { return }
         (byEpoch, latest) = (byEpoch.filter { $0.key < epoch }, before)
+        (voters, chosen) = ([:], nil)
     }
 
     /// The nodes that have owned a partition in `epoch` or later, each with whether it has given
