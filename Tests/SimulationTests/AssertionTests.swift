@@ -109,6 +109,16 @@ struct AssertionTests {
         #expect(message.hasPrefix("seed 1: rule W1 is broken: a claim (\(#fileID):"))
         #expect(simulator.violations == [message] && simulator.trace.hash == hash)
     }
+
+    @Test("a run fails and ends when it has too many events")
+    func endsLivelock() throws {
+        let simulator = Simulator(.scripted(nodes: 1), options: SimulationOptions()) { _ in }
+        simulator.start(0)
+        simulator.steps = Simulator.maxSteps - 3
+        simulator.run(until: simulator.now + 10 * Simulator.second)
+        #expect(try #require(simulator.violations.first).contains("more than 10000000 events"))
+        #expect(simulator.invariants.hasEndedRun && simulator.queue.nextTime == nil)
+    }
 }
 
 extension KeyScenario {

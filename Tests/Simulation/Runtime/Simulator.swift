@@ -23,6 +23,8 @@ final class Simulator {
     var trace: Trace
     var lastSessionID: UInt64 = 1 << 32
     var steps = 0
+    /// The number of events after which a run counts as a livelock. An average run has 60,000.
+    static let maxSteps = 10_000_000
 
     var faults: [FaultScheduleState] = []
     var shiftingPartition = ShiftingPartition()
@@ -166,6 +168,7 @@ final class Simulator {
             while let next = queue.nextTime, next <= end, let (time, event) = queue.next() {
                 now = max(now, time)
                 steps += 1
+                invariant(steps <= Self.maxSteps, "a run has more than \(Self.maxSteps) events")
                 dispatch(event)
             }
         }
