@@ -102,6 +102,8 @@ extension Simulator {
         if topology.plan != nil || topology.members.count != members.count {
             return "has \(topology.members.count) members and \(topology.remainingMoves) moves left"
         }
+        // The completion of an interrupted removal waits for leases, long after the faults.
+        if node.context.votes?.accepted != nil { return "has accepted an undecided topology" }
         if node.replica.recoveringCount > 0 {
             return "is recovering \(node.replica.recoveringCount) partitions"
         }
