@@ -120,7 +120,6 @@ package struct KeyChangeBuffer {
         // Several owners can evict the same value, and the later tombstone changes nothing.
         guard stored?.version != source.version else { return }
         if let journal, !journal.isPaused, journal.records(source.key, source.contentType) {
-            // Any other tombstone with an expiry is a copy of a value that has expired.
             let isEviction = stored?.version.afterEviction == source.version
             let isDelete = source.kind == .tombstone && (source.expiry == nil || isEviction)
             journal.append(
@@ -128,6 +127,12 @@ package struct KeyChangeBuffer {
                 contentType: isDelete ? .bytes : source.contentType,
                 expiry: isDelete ? nil : source.expiry,
                 isRuledOut: source.witnessedLength == nil && journal.rulesOut(source))
+            // Any other tombstone is a copy of an expired value, and stands for two changes (F3).
+            if source.kind == .tombstone, !isDelete {
+                journal.append(
+                    .expire, source.key, hash, source.version, contentType: source.contentType,
+                    expiry: source.expiry)
+            }
         }
         guard filter > .none || !watched.isEmpty else { return }
         var kind: KeyChange.Kind =

@@ -92,9 +92,7 @@ package struct ClusterFormation {
     /// the other nodes, or for a visible cluster that may have this node as a member.
     private func waits(for others: [MemberSnapshot], _ context: NodeContext) -> Bool {
         guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
-        else {
-            return false
-        }
+        else { return false }
         if others.contains(where: { $0.metadata.clusterID != NodeID.none }) { return true }
         if others.contains(where: { context.flagValues(of: $0.id) == nil }) { return true }
         return !context.gossip.unreachableSeeds.isEmpty

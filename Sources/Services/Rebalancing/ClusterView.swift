@@ -228,7 +228,6 @@ extension ClusterView {
         return !needsCancellation && current.contains { $0.flags.contains(.isReceiving) }
             && (copied < RebalanceStep.batchSize || !hasRoom)
     }
-
 }
 
 /// Decides whether dead members can be removed without losing a write (docs/design/topology.md).

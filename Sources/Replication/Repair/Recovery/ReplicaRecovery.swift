@@ -769,7 +769,6 @@ extension ReplicaRecovery {
             guard let source = sources(among: owners, preferring: preferred, context).first else {
                 continue
             }
-
             moves.throttled.append(PartitionPull(partition, from: source, for: .copy, context))
             slots -= 1
         }

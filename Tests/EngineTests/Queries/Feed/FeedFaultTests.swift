@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import TestSupport
 import Testing
 
@@ -35,6 +36,29 @@ struct FeedFaultTests {
         let reader = feed.open(.cursor(cursor))
         #expect(reader.lines == [count < 3 ? "set a" : "gap lost"] && reader.isCaughtUp)
         #expect(feed.open(.cursor(feed.close(reader)), at: 1).lines.isEmpty)
+    }
+
+    @Test(
+        "an expiry is delivered if an owner got the value only after it had expired (rule F3)",
+        .long, arguments: 0..<3)
+    func repairAfterExpiry(coordinator: Int) throws {
+        let feed = FeedCluster()
+        let reader = feed.open { $0.includesExpiries = true }
+        feed.disconnect(2)
+        feed.set("a", "1", ttl: .milliseconds(300))
+        feed.run()
+        let cursor = feed.close(reader)
+        feed.run(for: .seconds(3))
+        let found = feed.nodes[0].node.store.find(GrepvineKey("a"))
+        let stored = try #require(found)
+        try #require(stored.isTombstone && reader.lines == ["set a"])
+        let copy = Record(
+            key: "a", version: stored.version, kind: .tombstone, expiry: stored.expiry,
+            contentType: stored.contentType)
+        _ = feed.nodes[2].node.withReplica { $0.merge(copy.encoded(), expected: nil, $1) }
+        feed.reconnect(2)
+        let resumed = feed.open(.cursor(cursor), at: coordinator) { $0.includesExpiries = true }
+        #expect(resumed.lines == ["expire a"] && resumed.isCaughtUp)
     }
 
     @Test("a restart of the only owner is a gap, even if no time has passed")
