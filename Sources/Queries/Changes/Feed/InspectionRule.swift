@@ -24,13 +24,13 @@ struct InspectionRule {
     /// - Parameter intersection: The reader's `FeedCursor.startIntersection`.
     func verdict(on state: ChangedState, _ replies: [Reply], intersection: Int) -> Verdict {
         let passed = replies.filter { hasPassed(state, at: $0) }
-        // The second condition means that the state was either journaled, or stored on a member of
-        // every quorum when the existing keys were read.
-        if passed.contains(where: wasJournaled)
-            || passed.count(where: isCompleteSinceStart) >= intersection
-        {
-            return .drop
+        if passed.contains(where: wasJournaled) { return .drop }
+        // A state that a member of every quorum had at the start was read with the existing keys.
+        // An expiry may not have been, because an owner whose clock is behind returns the value.
+        let existing = passed.filter(isCompleteSinceStart).count { reply in
+            state.kind != .expire || reply.item.state?.version != state.version
         }
+        if existing >= intersection { return .drop }
         let latest = replies.compactMap(\.item.state).max { rank($0) < rank($1) }
         if let latest, rank(latest) >= rank(state) {
             return rank(latest) > rank(state) ? .superseded(by: latest) : .deliver

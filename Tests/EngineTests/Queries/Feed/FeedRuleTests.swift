@@ -124,6 +124,13 @@ struct InspectionRuleTests {
         #expect(verdict(state(60, .expire), old) == .drop)
     }
 
+    @Test("an expiry from before the start is dropped only in favour of a later version")
+    func expiryBeforeStart() {
+        let (expired, later) = (state(60, .expire), state(70))
+        #expect(verdict(expired, reply(expired), reply(expired)) == .deliver)
+        #expect(verdict(expired, reply(later), reply(later)) == .drop)
+    }
+
     @Test("a former owner does not bring back a value whose tombstone was purged")
     func purged() {
         var absent = reply(nil)
