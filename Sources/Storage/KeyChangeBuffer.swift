@@ -127,7 +127,7 @@ package struct KeyChangeBuffer {
                 contentType: isDelete ? .bytes : source.contentType,
                 expiry: isDelete ? nil : source.expiry,
                 isRuledOut: source.witnessedLength == nil && journal.rulesOut(source))
-            // Any other tombstone is a copy of an expired value, and stands for two changes (F3).
+            // A copy of an expired value is journaled as its write and its expiry (rule F3).
             if source.kind == .tombstone, !isDelete {
                 journal.append(
                     .expire, source.key, hash, source.version, contentType: source.contentType,
