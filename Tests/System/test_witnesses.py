@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from harness import Connection, call, repeating, run, wait_until
+from harness import Connection, call, repeating, wait_until
 
 CACHE = "--max-memory", "16m", "--eviction", "s3fifo"
 # These have 20 MB, so they fit into three nodes only with witnesses.
@@ -148,13 +148,18 @@ def test_turning_witnesses_off_restores_all_copies(new_cluster):
     assert len(hits(first, before)) > 0.98 * len(before) > 2000
 
 
-def test_single_copies_that_outlast_their_policy_cause_warnings(new_cluster):
+def test_the_policy_changes_only_when_all_copies_are_back(new_cluster):
     cluster = full_cache(new_cluster)
     first, *_ = cluster.members
-    code, output = run("sh", "-c", '"$@" 2>&1', "sh", *cluster.cli(
-        "config", "set", "eviction", "noeviction"))
-    assert code == 0 and "values with one copy" in output
-    assert first.stop() == 3 and "the values that only this node has are lost" in first.log()
+    code, output = cluster.run("config", "set", "eviction", "noeviction")
+    assert code == 2 and "grepvine config set witnesses off" in output
+    with Connection(first.resp) as client:
+        [reply] = client.pipeline([("CONFIG", "SET", "maxmemory-policy", "volatile-lru")])
+    assert "grepvine config set witnesses off" in reply
+    cluster.require("config", "set", "witnesses", "off", "--yes")
+    wait_until("the policy is accepted",
+               lambda: cluster.run("config", "set", "eviction", "noeviction")[0] == 0)
+    assert single_copies(first) == 0
 
 
 def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):

@@ -664,9 +664,12 @@ extension NodeContext {
     /// flags that they override.
     package func applySettings(of new: Topology, after old: Topology?, _ replica: LocalReplica) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
-        let eviction = limits.eviction
+        let before = limits
         apply(new.settings)
-        if limits.eviction != eviction { replica.beginMaintenance(self) }
+        // A node that reports the version with `witnesses off` must not demote another value.
+        if limits.eviction != before.eviction || limits.usesWitnesses != before.usesWitnesses {
+            replica.beginMaintenance(self)
+        }
         if old != nil {
             let version = Int(clamping: new.settings.version)
             log(.info, "settings-applied", ["version": .count(version)])

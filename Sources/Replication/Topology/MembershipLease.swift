@@ -170,7 +170,7 @@ extension NodeContext {
 
     /// Whether gossip has shown that a member has a data directory. A node that has just started
     /// has not heard of every member yet.
-    var knowsMemberWithDisk: Bool {
+    package var knowsMemberWithDisk: Bool {
         (topology?.members ?? []).contains { member in
             guard let known = gossip.member(member.id) else { return false }
             return known.metadataVersion > 0 && !known.metadata.isDiskless

@@ -24,6 +24,8 @@ package struct ClusterView {
     var flagValues: [NodeID: [String: String]] = [:]
     /// Whether the cluster is a cache that may lose any key.
     var isDisposable = false
+    /// Whether no member is known to have a data directory.
+    var mayBeDiskless = false
     /// Whether the members may remove others without a majority of the council.
     var mayBypassCouncil = false
     /// A timestamp above every version that the dead members have assigned.
@@ -36,6 +38,7 @@ package struct ClusterView {
         (self.topology, self.reports) = (topology, reports)
         plantedBugs = context.configuration.plantedBugs
         isDisposable = context.areMembersDisposable
+        mayBeDiskless = !context.knowsMemberWithDisk
         mayBypassCouncil = isDisposable && context.configuration.rebalance.autoRemoveQuorum == .any
         let latest = max(context.clock.latest.wall, context.now.wall)
         resetLimit = HybridTimestamp(latest + .milliseconds(1)).partialLimit(round: topology.epoch)

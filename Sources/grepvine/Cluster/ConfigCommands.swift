@@ -34,9 +34,6 @@ extension Command {
             let topology = try await client.change(topology: .set(name: name, value: value))
             var rollout = SettingRollout(name: name, topology: topology)
             await rollout.wait(client, timeout: invocation.values[.timeout])
-            if name == "eviction", topology.settings.values[name] != "s3fifo" {
-                await invocation.warnOfSingleCopies(client)
-            }
             return rollout
         }
         invocation.print(rollout.text, json: rollout.json)
@@ -45,15 +42,6 @@ extension Command {
 }
 
 extension Invocation {
-    /// The change has been made, so members that do not answer are no error.
-    fileprivate func warnOfSingleCopies(_ client: GrepvineClient) async {
-        guard let health = try? await ClusterHealth.query(client), health.singleCopies.keys > 0
-        else { return }
-        console.warn(
-            "values with one copy get their others only as memory becomes free; until `grepvine"
-                + " status` shows none, a node that stops or fails loses its share")
-    }
-
     fileprivate func confirmEviction(
         setting name: String, to value: String, _ client: GrepvineClient
     )

@@ -12,8 +12,8 @@ enum EvictionForecast {
     {
         let canonical = ClusterSetting.all.first { $0.name == name }?.validated(value)
         switch (name, canonical) {
-        // Only the first deletes spilled values. The others evict keys to restore all copies.
-        case ("eviction", "s3fifo"), ("eviction", "volatile-s3fifo"), ("witnesses", "off"):
+        // The first deletes spilled values, and the second evicts keys to restore all copies.
+        case ("eviction", "s3fifo"), ("witnesses", "off"):
             guard try await client.topology().settings.values[name] != canonical else { return 0 }
             let reports = try await ClusterHealth.query(client).nodes.compactMap(\.health)
             return reports.map { canonical == "s3fifo" ? $0.excessBytes : displacedBytes(on: $0) }

@@ -33,7 +33,7 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package var flags: Flags
     /// The node's topology epoch, and the version of the cluster settings that it has applied.
     package var epoch: UInt64 = 0
-    var settingsVersion: UInt64 = 0
+    package var settingsVersion: UInt64 = 0
     /// The partitions that are ready for their joint phase, and those that are ready to leave it.
     package var copied = PartitionSet()
     package var caughtUp = PartitionSet()
