@@ -162,6 +162,15 @@ def test_the_policy_changes_only_when_all_copies_are_back(new_cluster):
     assert single_copies(first) == 0
 
 
+def test_the_check_before_a_stop_estimates_what_a_crash_loses(new_cluster):
+    first, _, third = full_cache(new_cluster).members
+    estimate = json.loads(first.require("check", "--safe-to-stop", third.name, "--json"))
+    before = hits(first, KEYS)
+    third.kill()
+    lost = len(before) - len(hits(first, before))
+    assert estimate["safe"] and estimate["single_copy_keys"] == pytest.approx(lost, rel=0.25)
+
+
 def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):
     first, *_ = new_cluster(*CACHE).start(3)
     batches = ([f"key{number}-{each}" for each in range(50)] for number in range(1000))

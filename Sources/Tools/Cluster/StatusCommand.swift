@@ -26,14 +26,15 @@ extension Command {
 }
 
 extension ClusterHealth {
-    package static func query(_ client: GrepvineClient) async throws(GrepvineError)
-        -> ClusterHealth
+    /// - Parameter timeout: The limit for each request to a member; nil for the client's own.
+    package static func query(_ client: GrepvineClient, timeout: Duration? = nil)
+        async throws(GrepvineError) -> ClusterHealth
     {
         let memberList = try await MemberList.fetch(client)
         let nodes = await withTaskGroup(of: (Int, MemberHealth).self) { group in
             for (index, member) in memberList.members.enumerated() {
                 let address = memberList.address(of: member)
-                group.addTask { (index, await query(member, at: address, client)) }
+                group.addTask { (index, await query(member, at: address, client, timeout)) }
             }
             var nodes: [(Int, MemberHealth)] = []
             for await node in group { nodes.append(node) }
@@ -49,16 +50,17 @@ extension ClusterHealth {
     }
 
     private static func query(
-        _ member: MemberStatus, at address: GrepvineAddress?, _ client: GrepvineClient
+        _ member: MemberStatus, at address: GrepvineAddress?, _ client: GrepvineClient,
+        _ timeout: Duration?
     ) async
         -> MemberHealth
     {
         var node = MemberHealth(member: member)
         guard node.isWorthAsking else { return node }
         do throws(GrepvineError) {
-            node.health = try await client.health(of: address)
-            node.repair = try await client.repair(of: address)
-            node.settings = try await client.settings(of: address)
+            node.health = try await client.health(of: address, timeout: timeout)
+            node.repair = try await client.repair(of: address, timeout: timeout)
+            node.settings = try await client.settings(of: address, timeout: timeout)
         } catch {
             // Only administrators may read the settings.
             if error.code != .permissionDenied || node.repair == nil {

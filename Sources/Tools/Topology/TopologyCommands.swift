@@ -1,6 +1,5 @@
 import Grepvine
 import GrepvineDistCore
-import GrepvineJSON
 import GrepvineReports
 
 /// The commands that show, preview, start and abort a rebalance.
@@ -60,22 +59,19 @@ extension Command {
         details: [
             "Exit code 0 means that without the named members every partition keeps enough"
                 + " reachable, recovered owners for QUORUM, and the council keeps a majority."
-                + " Otherwise the exit code is 1, and the output gives the reasons."
+                + " Otherwise the exit code is 1, and the output gives the reasons.",
+            "In a full cache, the output also estimates the values that a crash of the members"
+                + " would lose, because they have the only copy.",
         ]
     ) { invocation in
         try require(
             invocation.values[.safeToStop],
             "no check was selected; usage: grepvine check --safe-to-stop NAME")
-        let names = invocation.names
-        let reasons = try await invocation.cluster.use { try await $0.reasonsNotToStop(names) }
-        let verdict =
-            "\(reasons.isEmpty ? "" : "not ")safe to stop \(names.joined(separator: ", "))"
-        let json = JSONWriter.line { json in
-            json.member("safe", reasons.isEmpty)
-            json.member("reasons", reasons)
+        let check = try await invocation.cluster.use {
+            try await StopCheck.query(invocation.names, $0)
         }
-        invocation.print(([verdict] + reasons).joined(separator: "\n  ") + "\n", json: json)
-        return reasons.isEmpty ? .success : .negative
+        invocation.print(check.text, json: check.json)
+        return check.reasons.isEmpty ? .success : .negative
     }
 }
 
