@@ -45,7 +45,8 @@ extension Command {
         }
         var pages = try KeyPager(values, fromAllOwners: true)
         guard values[.confirmDelete] else { return try await invocation.dryRun() }
-        let remaining = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
+        // A witness is enough to list and delete a key, so this needs no holder.
+        let remaining = try KeyPager(values, consistency: .quorum)
         try await invocation.cluster.use { client in
             try await deletion.run(&pages, client)
             // The owners that replied may have been fewer than a quorum, and lagging behind.
