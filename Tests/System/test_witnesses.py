@@ -171,6 +171,24 @@ def test_the_check_before_a_stop_estimates_what_a_crash_loses(new_cluster):
     assert estimate["safe"] and estimate["single_copy_keys"] == pytest.approx(lost, rel=0.25)
 
 
+def test_deletions_do_not_wait_silently_for_a_dead_holder(new_cluster):
+    first, _, third = full_cache(new_cluster, "--auto-remove-after", "never").members
+    third.kill()
+    code, output = first.run("grep", "^value 1 of key1", "--delete", "--yes")
+    assert code == 3 and f"{third.name} is not responding" in output
+    body = json.dumps({"action": "delete", "pattern": "^value 1 of key1"})
+    assert first.request("POST", "/v1/jobs", body, {"content-type": "application/json"})[0] == 201
+
+    def is_failing():
+        return any(error["code"] == "incomplete"
+                   for error in json.loads(first.require("jobs", "--json"))["errors"])
+
+    wait_until("a part has failed", is_failing)
+    assert f"waiting: {third.name} is not responding" in first.require("jobs")
+    assert int(first.require("del", "--prefix", "key2", "--yes")) > 1000
+    assert call(first.resp, "KEYS", "key2*") == []
+
+
 def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):
     first, *_ = new_cluster(*CACHE).start(3)
     batches = ([f"key{number}-{each}" for each in range(50)] for number in range(1000))

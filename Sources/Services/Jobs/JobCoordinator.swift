@@ -50,6 +50,8 @@ package struct JobCoordinator {
     /// Whether clients have sent requests since the previous periodic check.
     private var isYielding = false
     private var clientRequestsAtLastTick: UInt64 = 0
+    /// Whether this node had witnesses at that check.
+    private var hasWitnesses = false
 
     package init() {}
 
@@ -582,6 +584,7 @@ extension JobCoordinator {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         isYielding = context.metrics.requests != clientRequestsAtLastTick
         clientRequestsAtLastTick = context.metrics.requests
+        hasWitnesses = replica.store.hasWitnesses
         guard let version = replica.store.find(JobIndex.key)?.version,
             version != seenIndexVersion
         else { return }
@@ -834,7 +837,8 @@ extension JobCoordinator {
         _ transition: Job.Transition, of attempt: inout PartAttempt, _ context: NodeContext
     ) {
         let (lease, start) = (attempt.lease, context.now.instant)
-        let progress = attempt.takeProgress(for: transition)
+        let holders = hasWitnesses && transition != .complete ? silentOwners(attempt, context) : []
+        let progress = attempt.takeProgress(for: transition, absentHolders: holders)
         (attempt.isReporting, attempt.nextReport) = (true, start + PartAttempt.reportInterval)
         if transition != .checkpoint { attempt.end(with: transition) }
         changeJob(lease.job, for: nil, context) { job, now in
@@ -851,6 +855,14 @@ extension JobCoordinator {
                 if failure.code == .unknownJob { jobs.attempt?.end(with: .release) }
             }
         }
+    }
+
+    /// The names of the owners of the attempt's partitions that do not respond. Among witnesses,
+    /// a search at QUORUM needs them all, because any may have the only copy of a value (rule G6).
+    private func silentOwners(_ attempt: PartAttempt, _ context: NodeContext) -> [String] {
+        guard let topology = context.topology else { return [] }
+        let owners = Set(attempt.partitions.flatMap(topology.establishedOwners))
+        return owners.sorted().filter(context.isSilent).map(context.name)
     }
 
     /// Ends the attempt after its last report. If that has failed, the part is claimed again.

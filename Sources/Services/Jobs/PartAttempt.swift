@@ -50,9 +50,11 @@ struct PartAttempt {
         (renewedAt, nextReport, nextStep) = (now, now + Self.reportInterval, now)
     }
 
+    var partitions: [Partition] { range.map { Partition(number: UInt16($0)) } }
+
     var query: GrepQuery {
         var query = work.searchQuery
-        query.partitions = PartitionSet(range.map { Partition(number: UInt16($0)) })
+        query.partitions = PartitionSet(partitions)
         query.restriction = owner.searchScope.map { GrepRestriction(scope: $0, user: owner.name) }
         return query
     }
@@ -108,11 +110,14 @@ struct PartAttempt {
     mutating func end(with transition: Job.Transition) { ending = ending ?? transition }
 
     /// Returns the progress for a report, and forgets the errors in it.
-    mutating func takeProgress(for transition: Job.Transition) -> JobProgress {
+    mutating func takeProgress(for transition: Job.Transition, absentHolders: [String])
+        -> JobProgress
+    {
         // A release is delayed only if it has an error, and a checkpoint may have taken the last.
         if transition == .release, errors.isEmpty, let failure {
             errors = [JobError(code: failure.code.rawValue, message: failure.cause, count: 0)]
         }
+        if !absentHolders.isEmpty { errors.append(JobError(absentHolders: absentHolders)) }
         defer { errors = [] }
         return JobProgress(counts: counts, errors: errors)
     }

@@ -66,7 +66,7 @@ struct JobWatcher {
                 invocation.print(report) { $0.summary + "\n" }
                 return .negative
             }
-            let line = job.progress + (job.errorLines.last.map { "; last error on \($0)" } ?? "")
+            let line = job.progressLine
             if console.errors.isTerminal {
                 console.printMessage(clearLine + line.prefix(79), terminator: "")
             } else if let text = throttle.textIfDue(line, at: elapsed) {
@@ -98,6 +98,10 @@ struct JobWatcher {
         }
         guard job.state == .completed, job.counts.rejected == 0 else {
             for line in job.errorLines { console.warn(line) }
+            if job.state == .failed, job.absentHolders != nil {
+                console.warn(
+                    "matches may remain; restart or remove the node, and run the command again")
+            }
             return .partial
         }
         if case .grep = job.specification, job.repeatedParts > 0 {
