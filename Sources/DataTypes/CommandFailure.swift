@@ -8,7 +8,7 @@ package struct CommandFailure: Error {
     /// Whether the command runs again once the keys or chunks that it has requested are loaded.
     private(set) var isMissingInput = false
 
-    var reply: CommandReply { .error(text, code) }
+    package var reply: CommandReply { .error(text, code) }
 
     /// The failure whose reply is this error. The text begins with a prefix such as `ERR`.
     package static func error(_ text: String, _ code: CommandReply.ErrorCode = .other) -> Self {
@@ -18,6 +18,9 @@ package struct CommandFailure: Error {
     static let missingInput = CommandFailure(
         text: "ERR the command needs data that is not loaded yet", code: .other,
         isMissingInput: true)
+
+    package static let needsHolder = CommandFailure.error(
+        "ERR the command needs a value whose holder cannot be reached", .needsHolder)
 
     static func tooLarge(_ subject: String, _ size: Int, limit: Int) -> CommandFailure {
         CommandFailure.error(

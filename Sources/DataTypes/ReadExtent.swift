@@ -13,7 +13,9 @@ package struct ValueSize: Sendable {
         case .stream(let stream):
             bytes = stream.chunkIndexes.reduce(value.bytes.count) { $0 + $1.bytes }
             elements = stream.count
-        case nil: (bytes, elements) = (value.bytes.count, 1)
+        case .witness, nil:
+            bytes = value.witness?.length ?? value.bytes.count
+            elements = 1
         }
     }
 

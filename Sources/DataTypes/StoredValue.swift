@@ -5,11 +5,12 @@ package import GrepvineDistCore
 /// A collection is stored as text. Commands change its parsed form in place, which is encoded again
 /// only when its bytes are needed.
 package struct StoredValue: Sendable {
-    /// The form of a collection on which commands work.
+    /// The form of a collection on which commands work, or the witness of a string.
     indirect enum ParsedForm: Sendable {
         case list(ListValue)
         case table(TableValue)
         case stream(StreamValue)
+        case witness(Witness)
     }
 
     package var expiry: GrepvineTime? { didSet { if expiry != oldValue { stamp = 0 } } }
@@ -31,6 +32,14 @@ package struct StoredValue: Sendable {
         self.expiry = expiry
     }
 
+    /// Creates a string whose bytes are not here. Only commands with the trait `headerOnly` can
+    /// run on it.
+    package init(witness: Witness, _ contentType: GrepvineContentType, expiry: GrepvineTime?) {
+        parsed = .witness(witness)
+        self.contentType = contentType
+        self.expiry = expiry
+    }
+
     /// Creates a collection, or returns nil if it would be empty. The members of a sorted set must
     /// be in score order.
     init?(elements: [CollectionElement], _ type: GrepvineContentType) {
@@ -48,6 +57,16 @@ package struct StoredValue: Sendable {
         (self.parsed, contentType, expiry, chunks) = (parsed, type, old?.expiry, old?.chunks)
     }
 
+    /// Nil unless the value is a string whose bytes are not here.
+    package var witness: Witness? {
+        guard text == nil, case .witness(let witness) = parsed else { return nil }
+        return witness
+    }
+
+    @inline(__always)
+    package var isWitness: Bool { text == nil && witness != nil }
+
+    /// The encoded value, which must not be a witness.
     package var bytes: [UInt8] {
         get { text ?? encoded }
         set { (text, parsed, stamp) = (newValue, nil, 0) }
@@ -59,6 +78,7 @@ package struct StoredValue: Sendable {
         case .list(let list): list.index.onlyText(nil) ?? []
         case .table(let table): table.isChunked ? table.root : table.onlyText ?? []
         case .stream(let stream): stream.text
+        case .witness: invariantFailure(rule: "E6", "a command has read the bytes of a witness")
         case nil: preconditionFailure("a command has not stored its \(contentType.redisName)")
         }
     }
@@ -70,7 +90,7 @@ package struct StoredValue: Sendable {
 
     /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.
     package mutating func cacheEncoding() {
-        if text == nil { text = encoded }
+        if text == nil, !isWitness { text = encoded }
     }
 
     /// Parses a collection once for the commands that follow. They report a corrupt one.
@@ -96,6 +116,7 @@ package struct StoredValue: Sendable {
         case .list(let list) where !contentType.isChunked: list.index.bytes
         case .table(let table) where !table.isChunked: table.bytes
         case .stream(let stream): stream.maxEncodedSize
+        case .witness(let witness): witness.length
         default: encoded.count
         }
     }
@@ -116,6 +137,7 @@ extension StoredValue: Equatable {
         else {
             return false
         }
+        if left.isWitness || right.isWitness { return left.witness == right.witness }
         // The text of a root record lacks the contents of unstored chunks.
         if left.contentType.isChunked, left.text == nil || right.text == nil {
             switch (left.parsed, right.parsed) {

@@ -191,6 +191,13 @@ extension HTTPCall {
         body.withUnsafeBytes { respond(status, headers: headers, body: $0, &output) }
     }
 
+    /// Answers HEAD with status 200, for a body of `length` bytes that was not read.
+    mutating func respondToHead(headers: [HTTPHeader], length: Int, _ output: inout IOBuffer) {
+        precondition(request.isHead, "only a response to HEAD omits its body")
+        begin(200, headers, length: length, &output)
+        isFinished = true
+    }
+
     /// Writes a complete response whose body is a JSON object with the given members.
     mutating func respond(
         _ status: Int, headers: [HTTPHeader] = [], _ output: inout IOBuffer,

@@ -197,6 +197,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     ) -> MergeOutcome {
         precondition(!record.isCompressed, "a compressed record cannot be merged")
         precondition(!record.isWitness || !record.isStub, "a witness on disk cannot be merged")
+        if record.isWitness, let rewritten = storedValue(rewrittenBy: record, hash) {
+            return rewritten.withSource { merge($0, hash, expected, isCopy: isCopy, admission) }
+        }
         var source = RecordWriter.Source(record)
         if !record.isStub { source.stored = record.start }
         return merge(source, hash, expected, isCopy: isCopy, admission)
@@ -1522,18 +1525,45 @@ extension RecordStore {
         if demotion.enable(in: partitions) { segments.restartDemotion() }
     }
 
+    /// Lets the store demote the values that it had at the mark.
+    package mutating func allowDemotion(upTo mark: DemotionMark) { demotion.move(to: mark) }
+
+    /// The number of segments that the store has sealed.
+    package var sealCount: UInt64 { segments.sealCount }
+
+    /// Whether a sealed segment lies beyond the mark up to which the store may demote.
+    package var awaitsHolders: Bool { demotion.isEnabled && demotion.mark.seals < sealCount }
+
     /// Appends the witness of a stored value that an owner other than its holder would demote.
     /// Returns false for any other record.
     package func appendWitness(of record: RecordView, to output: inout [UInt8]) -> Bool {
         guard record.mayBecomeWitness(minLength: configuration.minWitnessLength),
-            !isPopular(record.key, hash(of: record))
+            !isPopular(record.key, hash(of: record)), let witness = makeWitness(of: record)
         else { return false }
         let offset = output.count
         output.append(contentsOf: repeatElement(0, count: record.witnessSize))
         output.withUnsafeMutableBytes {
-            record.writeWitness(at: $0.baseAddress.unsafelyUnwrapped + offset)
+            record.write(witness, at: $0.baseAddress.unsafelyUnwrapped + offset)
         }
         return true
+    }
+
+    /// Returns nil if the value is corrupt.
+    private func makeWitness(of record: RecordView) -> Witness? {
+        original(of: record).map { Witness(of: $0.value.bytes) }
+    }
+
+    /// Returns a copy of the stored value under the version of a newer witness of the same bytes.
+    /// Other owners write such a witness when they fence the key without its holder (rule E6).
+    @inline(never)
+    private func storedValue(rewrittenBy rewrite: RecordView, _ hash: KeyHash) -> Record? {
+        guard let stored = find(rewrite.key, hash), stored.version < rewrite.version,
+            !stored.isTombstone, !stored.isWitness, stored.valueLength == rewrite.valueLength,
+            let value = original(of: stored)?.value, Witness(of: value.bytes) == rewrite.witness
+        else { return nil }
+        return Record(
+            key: GrepvineKey(Array(rewrite.key)), version: rewrite.version, expiry: rewrite.expiry,
+            contentType: rewrite.contentType, value: Array(value), stamp: rewrite.stamp)
     }
 
     /// Stores a value in place of its witness, if there is one. Returns false if there is no room.
@@ -1582,6 +1612,7 @@ extension RecordStore {
     @inline(__always)
     private func isDemotable(_ record: RecordView) -> Bool {
         demotion.isEnabled && demotion.partitions.contains(record.partition)
+            && record.clock <= demotion.mark.clock
             && record.mayBecomeWitness(minLength: configuration.minWitnessLength)
     }
 
@@ -1607,10 +1638,10 @@ extension RecordStore {
     private mutating func demote(
         _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory
     ) {
-        guard !slot.isPopular, let address = segments.append(record.witnessSize, to: queue) else {
-            return
-        }
-        record.writeWitness(at: segments.bases.pointer(address))
+        guard !slot.isPopular, let witness = makeWitness(of: record),
+            let address = segments.append(record.witnessSize, to: queue)
+        else { return }
+        record.write(witness, at: segments.bases.pointer(address))
         exchangeForm(of: record, in: slot, for: address)
     }
 
@@ -1668,10 +1699,9 @@ extension RecordStore {
 
     /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
     /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
-    /// removed. A value that `isLost` is not counted as evicted by a peer.
+    /// removed.
     package mutating func evictRecord(
-        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion,
-        isLost: Bool = false
+        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion
     ) -> Bool {
         let slot = index.slot(of: key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
@@ -1681,7 +1711,7 @@ extension RecordStore {
         guard let slot, let stored, !stored.isDeleted else { return false }
         if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
             collections.markChanged(chunk.collection)
-        } else if !isLost {
+        } else {
             evictor.counts.byPeer += 1
         }
         removeEvicted(stored, in: slot, hash)

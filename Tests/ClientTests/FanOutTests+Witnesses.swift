@@ -10,11 +10,12 @@ extension FanOutTests {
             guard case .read(_, wantsValue: true) = body else {
                 return .read(readReply(10, "", withValue: false))
             }
-            return .read(ReplicaReadReply(version: version(10), state: .witness))
+            let record = Record(key: key, version: version(10), witness: Witness(length: 300))
+            return .read(ReplicaReadReply(version: version(10), state: .witness, record: record))
         }
     }
 
-    @Test("a read that finds a witness while the holder is down is passed to a node (E4)")
+    @Test("a read that finds a witness while the holder is down is passed to a node (E6)")
     func deadHolder() async throws {
         try await withOwners { client, cluster in
             let owners = ownersInOrder(cluster)
@@ -28,7 +29,7 @@ extension FanOutTests {
         }
     }
 
-    @Test("a read that a paused holder leaves unanswered is passed to another node (E4)")
+    @Test("a read that a paused holder leaves unanswered is passed to another node (E6)")
     func pausedHolder() async throws {
         try await withOwners(ownerTimeout: .milliseconds(500)) { client, cluster in
             let owners = ownersInOrder(cluster)
@@ -56,22 +57,6 @@ extension FanOutTests {
             owners[0].stop()
             let answer = try await text
             #expect(answer == owners[1].name)
-        }
-    }
-
-    @Test("an eviction beside a version that may be a witness is left to a node (E4)")
-    func evictionBesideWitness() async throws {
-        try await withOwners { client, cluster in
-            let owners = ownersInOrder(cluster)
-            let evicted: FakeNode.OwnerScript = { _ in .read(.evicted(upTo: Self.version(10).clock))
-            }
-            owners[0].onOwnerFrame(evicted)
-            owners[1].onOwnerFrame(Self.witness())
-            let keyspace = client.strings.with(consistency: .quorum)
-            let coordinated = try await keyspace.get(Self.key)
-            owners[1].onOwnerFrame(evicted)
-            let direct = try await keyspace.get(Self.key)
-            #expect(coordinated == owners[0].name && direct == nil)
         }
     }
 }

@@ -64,7 +64,7 @@ struct FanOutTests {
     func coordinatedRequests(_ cluster: FakeCluster) -> [Request] {
         cluster.nodes.flatMap(\.dataRequests).filter {
             switch $0 {
-            case .get(Self.key, _, _), .set(Self.key, _, _, _, _, _): true
+            case .get(Self.key, _, _, _), .set(Self.key, _, _, _, _, _): true
             default: false
             }
         }

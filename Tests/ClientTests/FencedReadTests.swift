@@ -22,9 +22,9 @@ struct FencedReadTests {
             return entry
         }
         switch exchange.request {
-        case .trackedGet(let key, let version):
+        case .trackedGet(let key, let version, _):
             return .reply(.tracked(entry(key, isNew: version == newVersion)))
-        case .get(let key, let level, let version):
+        case .get(let key, let level, let version, _):
             let isNew = level == .quorum || level == .all || version == newVersion
             return .reply(.entry(entry(key, isNew: isNew)))
         case .atomic(_, let command):
@@ -53,6 +53,26 @@ struct FencedReadTests {
             let price = try await client.strings.get("price")
             try #require(price == "old")
             try await body(client, node)
+        }
+    }
+
+    @Test("a read on whose strength the client writes waits for the value's holder (E6)")
+    func readModes() async throws {
+        try await withStaleClient(.clusterLevel) { client, node in
+            let cache = client.strings
+            _ = try? await cache.update("updated") { _ in nil }
+            _ = try await cache.timeToLive(of: "described")
+            _ = try await client.withLease("lease", ttl: .seconds(600)) { _ in
+                _ = try await cache.get("leased")
+                return try await cache.getOrCompute("computed") { "value" }
+            }
+            var modes: [GrepvineKey: ReadMode] = [:]
+            for case .get(let key, _, _, let mode) in node.dataRequests { modes[key] = mode }
+            #expect(
+                modes == [
+                    "price": .value, "updated": .requiredValue, "described": .header,
+                    "leased": .requiredValue, "computed": .value,
+                ])
         }
     }
 
@@ -120,7 +140,7 @@ struct FencedReadTests {
         defer { node.stop() }
         let tagReads = Journal<Void>()
         node.onRequest { exchange in
-            if case .get(TagKey.named("t"), _, _) = exchange.request {
+            if case .get(TagKey.named("t"), _, _, _) = exchange.request {
                 tagReads.add(())
                 if tagReads.all.count == 1 {
                     return .reply(.failure(.notApplied(.unavailable, "no quorum")))

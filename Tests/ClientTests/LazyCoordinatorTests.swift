@@ -37,7 +37,9 @@ struct LazyCoordinatorTests {
             value(.zero, of: key), .absent(isRecovering: true), .absent(stablePoint: new.clock),
             .evicted(upTo: new.clock), ReplicaReadReply(version: new, state: .tombstone),
             ReplicaReadReply(version: new, state: .expired),
-            ReplicaReadReply(version: new, state: .witness),
+            ReplicaReadReply(
+                version: new, state: .witness,
+                record: Record(key: Self.key, version: new, witness: Witness(length: 300))),
         ]
     }
 
@@ -46,8 +48,7 @@ struct LazyCoordinatorTests {
     {
         switch step {
         case .wait: .wait
-        case .send(let requests):
-            requests.allSatisfy { $0.evictionLimit == nil } ? .send(requests) : .fallBack
+        case .send(let requests): .send(requests)
         case .readRepair, .reconcile: .fallBack
         case .finish(let outcome):
             if case .entry(let entry) = read.clientResponse(outcome, of: key) {

@@ -65,8 +65,8 @@ struct ValueTests {
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
-            case .get("none", _, _): .reply(.entry(nil))
-            case .get("stays", _, _): .reply(.entry(FakeCluster.entry("v")))
+            case .get("none", _, _, _): .reply(.entry(nil))
+            case .get("stays", _, _, _): .reply(.entry(FakeCluster.entry("v")))
             case .get:
                 {
                     var entry = FakeCluster.entry("v")
@@ -101,8 +101,8 @@ struct ValueTests {
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest {
             switch $0.request {
-            case .get("bad", _, _): .reply(.entry(FakeCluster.entry("{")))
-            case .get("none", _, _): .reply(.entry(nil))
+            case .get("bad", _, _, _): .reply(.entry(FakeCluster.entry("{")))
+            case .get("none", _, _, _): .reply(.entry(nil))
             case .get: .reply(.entry(FakeCluster.entry(String(decoding: bytes, as: UTF8.self))))
             default: .reply(.topology(topology))
             }

@@ -152,6 +152,7 @@ struct CollectionFormTests {
     private static let genericExamples = """
         get KEY; strlen KEY; getrange KEY 0 1; substr KEY 0 1; exists KEY; type KEY; set KEY a
         setnx KEY a; setex KEY 9 a; psetex KEY 9 a; getset KEY a; getdel KEY; getex KEY ex 9
+        touch KEY
         del KEY; unlink KEY; delifeq KEY 10; incr KEY; decr KEY; incrby KEY 2; decrby KEY 2
         incrbyfloat KEY 2; append KEY a; setrange KEY 1 a; setbit KEY 1 1; getbit KEY 1
         bitcount KEY; bitpos KEY 1; bitfield KEY incrby u8 0 1; bitfield_ro KEY get u8 0

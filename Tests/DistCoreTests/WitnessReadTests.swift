@@ -6,18 +6,14 @@ import Testing
 struct WitnessReadTests {
     private static let record = Record(key: "k", version: version(4), value: [4])
     private static let value = ReplicaReadReply(record, at: .init(milliseconds: 0))
-    private static let witness = ReplicaReadReply(version: version(4), state: .witness)
+    private static let header = Record(key: "k", version: version(4), witness: Witness(length: 1))
+    private static let witness = ReplicaReadReply(
+        version: version(4), state: .witness, record: header)
     private static let evicted = ReplicaReadReply.evicted(upTo: version(4).clock)
 
     private static func request(_ owner: Int, value: Bool = true) -> ReadCoordinator.ReplicaRequest
     {
         ReadCoordinator.ReplicaRequest(owner: node(owner), wantsValue: value)
-    }
-
-    private static func eviction(_ owner: Int) -> ReadCoordinator.ReplicaRequest {
-        var request = request(owner, value: false)
-        request.evictionLimit = version(4).clock
-        return request
     }
 
     /// Returns a read at QUORUM that has found two witnesses, and has asked the third owner.
@@ -56,42 +52,44 @@ struct WitnessReadTests {
         #expect(read.receive(Self.witness, from: node(1)) == .send([Self.request(2)]))
     }
 
-    @Test("a read misses only after its whole quorum has evicted the lost value (E4)")
-    func lostHolder() {
+    @Test("a read returns the witness if the holder cannot be reached (E6)")
+    func silentHolder() {
         var read = Self.awaitingHolder()
-        #expect(
-            read.receive(.unreachable, from: node(2))
-                == .send([Self.eviction(0), Self.eviction(1)]))
-        #expect(read.receive(Self.evicted, from: node(0)) == .wait)
-        #expect(read.receive(Self.witness, from: node(1)) == .send([Self.eviction(1)]))
-        #expect(
-            read.receive(Self.evicted, from: node(1)) == .finish(.evicted(Self.evicted.version)))
+        #expect(read.receive(.unreachable, from: node(2)) == .finish(.witness(Self.header)))
     }
 
-    @Test("an eviction below the stable point needs a whole quorum too (E4)")
-    func belowStablePoint() {
+    @Test("a value is lost only if the holder has its witness too (E6)")
+    func lostValue() {
         var read = Self.awaitingHolder()
-        _ = read.receive(.unreachable, from: node(2))
-        let absent = ReplicaReadReply.absent(stablePoint: version(5).clock)
-        #expect(read.receive(absent, from: node(0)) == .wait)
-        #expect(read.receive(Self.witness, from: node(1)) == .send([Self.eviction(1)]))
-        #expect(read.receive(absent, from: node(1)) == .finish(.absent))
+        #expect(
+            read.receive(Self.witness, from: node(2)) == .finish(.evicted(Self.evicted.version)))
     }
 
-    @Test("a read completes the eviction that another has begun (E4)")
-    func completesEviction() {
+    @Test("a read of one replica does not take its witness for a lost value (E6)")
+    func singleReplica() {
+        var read = ReadCoordinator(owners: nodes(1), level: .one)
+        _ = read.start()
+        #expect(read.receive(Self.witness, from: node(0)) == .finish(.witness(Self.header)))
+    }
+
+    @Test("a quorum has a witness before a read returns it (R2)")
+    func repair() {
         var read = ReadCoordinator(owners: nodes(3), level: .quorum)
         _ = read.start()
-        _ = read.receive(Self.evicted, from: node(0))
-        #expect(read.receive(Self.witness, from: node(1)) == .send([Self.eviction(1)]))
+        _ = read.receive(Self.witness, from: node(0))
+        _ = read.receive(.absent(), from: node(1))
+        #expect(
+            read.receive(.unreachable, from: node(2)) == .readRepair(Self.witness, to: [node(1)]))
+        #expect(
+            read.repairCompleted(version(4), on: node(1), .held) == .finish(.witness(Self.header)))
     }
 
-    @Test("the holder's older value is not returned in place of a lost one")
+    @Test("the holder's older value is not returned in place of a witness")
     func staleHolder() {
         var read = Self.awaitingHolder()
         let old = Record(key: "k", version: version(3), value: [3])
         let step = read.receive(ReplicaReadReply(old, at: .init(milliseconds: 0)), from: node(2))
-        #expect(step == .send((0..<3).map(Self.eviction)))
+        #expect(step == .finish(.witness(Self.header)))
     }
 
     @Test(
@@ -105,7 +103,7 @@ struct WitnessReadTests {
         }
     }
 
-    @Test("a read at ONE misses without an eviction")
+    @Test("a read at ONE asks all owners for the value")
     func levelOne() {
         var read = ReadCoordinator(owners: nodes(3), level: .one)
         _ = read.start()
@@ -113,6 +111,6 @@ struct WitnessReadTests {
             read.receive(Self.witness, from: node(0)) == .send([Self.request(1), Self.request(2)]))
         #expect(read.receive(Self.witness, from: node(1)) == .wait)
         #expect(
-            read.receive(.unreachable, from: node(2)) == .finish(.evicted(Self.evicted.version)))
+            read.receive(.unreachable, from: node(2)) == .finish(.witness(Self.header)))
     }
 }

@@ -73,7 +73,6 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     }()
 
     private static let witnesses: [MessageKind] = [
-        kind(LostValueMessage(key: record.key, limit: version.clock)),
         kind(ValueRequestMessage(keys: ["k", record.key])),
         MessageKind(
             name: "valueReply",
@@ -158,7 +157,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         samples: [
             nil, .absent(), .absent(stablePoint: version.clock, isRecovering: true),
             ReplicaReadReply(version: version, state: .tombstone),
-            ReplicaReadReply(version: version, state: .witness),
+            ReplicaReadReply(
+                version: version, state: .witness,
+                record: Record(
+                    key: "a key", version: version, witness: Witness(length: 300, fingerprint: 7))),
             .evicted(upTo: HybridTimestamp(rawValue: 5)),
             ReplicaReadReply(record, at: GrepvineTime(milliseconds: 1)),
             ReplicaReadReply(record, at: GrepvineTime(milliseconds: 10), isRecovering: true),
@@ -392,7 +394,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     private static let keys = [
         MessageKind(
             name: "projectedRead",
-            samples: [ProjectedReadMessage(AtomicCommand("hget", "field"), on: "a key").encoded()]
+            samples: [.reply(AtomicCommand("hget", "field")), .header].map {
+                ProjectedReadMessage($0, of: "a key").encoded()
+            }
         ) { ProjectedReadMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "keys",

@@ -147,6 +147,7 @@ extension Simulator {
         {
             checkPopularKey(readAt: random.oneIn(2) ? .one : .quorum, through: machine)
         }
+        if plan.stallsHolder, violations.isEmpty { checkStall() }
         if plan.stopsHolder, violations.isEmpty { checkPlannedStop() }
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }

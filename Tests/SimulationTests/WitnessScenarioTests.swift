@@ -9,35 +9,57 @@ import Testing
 
 @Suite("Scenarios in which values have a single copy", .long)
 struct WitnessScenarioTests {
-    @Test("the values of a killed holder miss without an error, and the others stay (E4)")
+    @Test("the values of a killed holder miss without an error, and the others stay (E6)")
     func killedHolder() throws {
         let cache = try WitnessScenario()
         cache.simulator.crash(cache.holder.index)
         #expect(cache.held.allSatisfy { cache.read($0) == .miss })
         #expect(cache.others.allSatisfy { cache.read($0) == .hit })
-        #expect(cache.simulator.coverage["miss of a witness"] == cache.held.count)
         #expect(cache.violations == [])
     }
 
-    @Test("only the value that has missed is gone when a paused holder resumes (E4)")
+    @Test("a value that has missed is back when its paused holder resumes (E6)")
     func pausedHolder() throws {
         let cache = try WitnessScenario()
         cache.holder.isPaused = true
         #expect(cache.read(cache.held[0]) == .miss)
         cache.simulator.resume(cache.holder.index)
-        #expect(cache.read(cache.held[0], at: cache.holder) != .hit)
-        cache.settle()
-        #expect(cache.read(cache.held[0], at: cache.holder) == .miss)
-        #expect(cache.held.dropFirst().allSatisfy { cache.read($0) == .hit })
+        cache.simulator.run(until: cache.simulator.now + Simulator.second)
+        #expect(cache.held.allSatisfy { cache.read($0) == .hit })
         #expect(cache.violations == [])
     }
 
-    @Test("the checker detects a read that misses without evicting the witnesses (E4)")
-    func findsUnrecordedLosses() throws {
-        let cache = try WitnessScenario(bug: .unrecordedLosses)
-        cache.holder.isPaused = true
-        #expect(cache.read(cache.held[0]) == .miss)
-        #expect(cache.violations.contains { $0.hasSuffix("(E4)") })
+    @Test("the values written just after a holder was cut off keep their copies (E6)")
+    func writesAfterCut() throws {
+        let cache = try WitnessScenario()
+        let (simulator, holder) = (cache.simulator, cache.holder.index)
+        let others = simulator.machinesInService.filter { $0.index != holder }
+        _ = simulator.block(others.flatMap { [($0.index, holder), (holder, $0.index)] })
+        let keys = (0..<200).map { GrepvineKey("late\($0)") }
+        var random = SeededGenerator(seed: 1)
+        for key in keys {
+            let value = (0..<4000).map { _ in UInt8.random(in: 0...255, using: &random) }
+            simulator.call(
+                .init(.set(value: value, expiry: nil), key, .quorum), of: 0, at: others[0])
+            simulator.run(until: simulator.now + Simulator.second / 1000)
+        }
+        simulator.run(until: simulator.now + Simulator.second / 10)
+        let records = try others.flatMap { machine in
+            let node = try #require(machine.process?.node)
+            return keys.filter {
+                node.topology?.holder(of: Partition(of: $0)) == cache.holder.process?.node.id
+            }
+            .compactMap { node.store.find($0)?.record }
+        }
+        #expect(records.count > 10 && !records.contains(where: \.isWitness))
+    }
+
+    @Test("stalls lose no value, unless a bug is planted (E6)", arguments: [false, true])
+    func stalls(hasBug: Bool) throws {
+        let cache = try WitnessScenario(bug: hasBug ? .silenceAsLoss : nil)
+        for _ in 0..<4 { cache.simulator.checkStall() }
+        #expect(cache.violations.isEmpty == !hasBug, "\(cache.violations)")
+        #expect(cache.violations.allSatisfy { $0.hasSuffix("(E6)") })
     }
 
     @Test("a holder that restarts empty evicts the witnesses of its values (E3)")
@@ -104,10 +126,10 @@ struct WitnessScenarioTests {
         #expect(cache.violations == [])
     }
 
-    @Test("random runs demote, restore, lose, search and hand over values (E4, E5, G6)")
+    @Test("random runs demote, restore, lose, search and hand over values (E5, E6, G6)")
     func randomRuns() {
         var missing = [
-            "demoted value", "restored value", "lost value", "miss of a witness",
+            "demoted value", "restored value", "lost value", "stall of a holder",
             "match with witnesses in a complete grep", "planned stop of a holder",
         ]
         let seeds = (1...10_000 as ClosedRange<UInt64>).lazy.filter {

@@ -18,8 +18,15 @@ struct WitnessStoreTests {
 
     private static func store(demoting partitions: [Partition] = Partition.all) -> TestStore {
         let store = TestStore(memoryLimit: limit, evicts: true, pageLines: 32)
-        store.store.allowDemotion(in: PartitionSet(partitions))
+        Self.allowDemotion(of: partitions, in: store)
         return store
+    }
+
+    /// Configures a store whose holders answer at once.
+    private static func allowDemotion(of partitions: [Partition], in store: TestStore) {
+        store.store.allowDemotion(in: PartitionSet(partitions))
+        store.store.allowDemotion(
+            upTo: DemotionMark(seals: .max, clock: HybridTimestamp(rawValue: .max)))
     }
 
     private static func isWitness(_ number: Int, in store: TestStore) -> Bool {
@@ -56,6 +63,23 @@ struct WitnessStoreTests {
         #expect(Partition.all.allSatisfy { store.isConsistent($0) })
     }
 
+    @Test(
+        "a newer witness replaces a value only if it stands for other bytes (E6)",
+        arguments: [true, false])
+    func rewrite(isSameValue: Bool) throws {
+        let store = Self.store()
+        store.merge(Self.record(1))
+        let value = Self.record(isSameValue ? 1 : 2).value
+        let rewrite = Record(
+            key: Self.record(1).key, version: .at(9), witness: value.withRawSpan(Witness.init(of:)))
+        let outcome = rewrite.encoded().withUnsafeBytes {
+            store.store.merge(RecordView(start: $0.baseAddress!), hash: store.hash(rewrite.key))
+        }
+        let stored = try #require(store.store.find(rewrite.key)?.record)
+        #expect(outcome == .accepted && stored.version == .at(9))
+        #expect(stored.value == (isSameValue ? value : rewrite.value))
+    }
+
     @Test("popular values, small ones, collections and those of held partitions stay")
     func exceptions() {
         let kept = [
@@ -72,13 +96,31 @@ struct WitnessStoreTests {
         for record in kept { #expect(store.record(record.key) == record) }
     }
 
+    @Test("a store demotes only the values that it had before its holders answered (E6)")
+    func mark() {
+        let store = TestStore(memoryLimit: Self.limit, evicts: true, pageLines: 32)
+        store.store.allowDemotion(in: PartitionSet(Partition.all))
+        for number in 0..<400 { store.merge(Self.record(number)) }
+        #expect(store.store.awaitsHolders == true)
+        store.store.allowDemotion(
+            upTo: DemotionMark(seals: store.store.sealCount, clock: Self.record(399).version.clock))
+        #expect(store.store.awaitsHolders == false)
+        var overwritten = Self.record(0)
+        overwritten.version = .at(9999)
+        store.merge(overwritten)
+        for number in 400..<1100 { store.merge(Self.record(number)) }
+        #expect(store.record(overwritten.key) == overwritten && Self.isWitness(1, in: store))
+        for number in 1100..<3000 { store.merge(Self.record(number)) }
+        #expect(!(400..<3000).contains { Self.isWitness($0, in: store) })
+    }
+
     @Test("a partition that becomes demotable is scanned again")
     func laterPartitions() {
         let first = Partition(of: Self.record(0).key)
         let store = Self.store(demoting: Partition.all.filter { $0 != first })
         for number in 0..<1500 { store.merge(Self.record(number)) }
         #expect(!Self.isWitness(0, in: store))
-        store.store.allowDemotion(in: PartitionSet(Partition.all))
+        Self.allowDemotion(of: Partition.all, in: store)
         for number in 1500..<3000 { store.merge(Self.record(number)) }
         #expect(Self.isWitness(0, in: store))
     }
@@ -101,7 +143,7 @@ struct WitnessStoreTests {
     func restoringInBulk() {
         let store = TestStore(
             memoryLimit: Self.limit, evicts: true, pageLines: 32, compression: .whenScarce)
-        store.store.allowDemotion(in: PartitionSet(Partition.all))
+        Self.allowDemotion(of: Partition.all, in: store)
         for number in 0..<3000 { store.merge(Self.record(number)) }
         #expect(store.statistics.witnessedBytes > Self.limit)
         store.store.allowDemotion(in: PartitionSet())

@@ -86,7 +86,39 @@ def test_a_killed_node_costs_only_unpopular_values(new_cluster):
     assert 0.6 * len(KEYS) < len(found) < 0.95 * len(KEYS)
     assert set(hits(second, KEYS, generation=2)) <= set(found)
     assert hits(second, POPULAR) == POPULAR
-    assert first.metrics()['evictions_total{reason="lost"}'] > 0
+    assert first.metrics()['evictions_total{reason="lost"}'] == 0
+    missed = sorted(set(KEYS) - set(found))
+    with Connection(first.resp) as client:
+        assert client.call("EXISTS", *missed) > 0.9 * len(missed)
+        third.start()
+        wait_until("the lost keys are evicted", lambda: client.call("EXISTS", *missed) == 0)
+        assert client.call("APPEND", missed[0], "x") == 1
+
+
+def test_a_paused_node_loses_no_value(new_cluster):
+    first, second, third = full_cache(new_cluster).members
+    before = hits(first, KEYS)
+    third.process.send_signal(signal.SIGSTOP)
+    try:
+        missed = sorted(set(before) - set(hits(second, before)))
+        assert len(missed) > 0.1 * len(before)
+        with Connection(first.resp) as client:
+            assert client.pipeline([("SET", key, "x", "NX") for key in missed]) == [None] * len(missed)
+            assert client.call("EXISTS", *missed) == len(missed)
+            with pytest.raises(Exception, match="NOREPLICAS .* nothing was written"):
+                client.call("APPEND", missed[0], "x")
+    finally:
+        third.process.send_signal(signal.SIGCONT)
+    wait_until("the values are back", lambda: hits(first, missed) == missed)
+
+
+def test_sessions_survive_a_crash_with_all_copies(new_cluster):
+    first, _, third = new_cluster(*CACHE, "--witnesses", "off").start(3)
+    write(first, KEYS)
+    sessions = [f"session{number}" for number in range(300)]
+    write(first, sessions)
+    third.kill()
+    assert hits(first, sessions) == sessions
 
 
 def test_a_stopping_node_hands_over_its_values(new_cluster):

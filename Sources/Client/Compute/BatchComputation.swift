@@ -56,8 +56,9 @@ private struct BatchComputation<Value: Sendable>: Sendable {
     ) async throws -> [GrepvineKey: Value] {
         var failed: Set<GrepvineKey> = []
         let level = rules.tags.keys.isEmpty ? nil : client.tagLevel(for: keys)
-        let entries = try await operations.entries(of: keys + rules.tags.keys, defaultLevel: level)
-        {
+        let entries = try await operations.reading(.value).entries(
+            of: keys + rules.tags.keys, defaultLevel: level
+        ) {
             try tolerate($1)
             failed.insert($0)
         }

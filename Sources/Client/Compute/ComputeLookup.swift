@@ -10,7 +10,9 @@ struct ComputeLookup: Hashable, Sendable {
     private let tagOptions: KeyOperations.ReadOptions
 
     init(_ key: GrepvineKey, _ tags: TagSet, _ operations: KeyOperations) {
-        (self.key, self.tags, options) = (key, tags, operations.readOptions(for: key))
+        self.key = key
+        self.tags = tags
+        options = operations.reading(.value).readOptions(for: key)
         tagOptions = KeyOperations.ReadOptions(
             level: options.level ?? operations.client.tagLevel(for: [key]))
     }

@@ -105,7 +105,8 @@ extension GrepvineClient {
     /// - Parameter isStored: Whether the result may be stored. Its reads are then fenced.
     func compute<Value>(isStored: Bool, _ body: () async throws -> Value) async throws -> Value {
         instruments?.increment(.computations)
-        return try await KeyOperations.$isFenced.withValue(isStored || KeyOperations.isFenced) {
+        let fence = KeyOperations.fence ?? (isStored ? .computation : nil)
+        return try await KeyOperations.$fence.withValue(fence) {
             try await within(nil, body)
         }
     }

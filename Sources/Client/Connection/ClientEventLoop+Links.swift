@@ -227,7 +227,7 @@ extension ClientEventLoop {
     /// did. It runs on the caller's thread, before the call is submitted.
     func completeInProcess(_ call: PendingCall) -> Bool {
         guard let node = configuration.inProcessNode, case .owner = call.target,
-            case .get(let key, let level, let atLeast) = call.request,
+            case .get(let key, let level, let atLeast, let mode) = call.request, mode != .header,
             let (entry, time) = node.read(
                 key, level, atLeast: atLeast, on: inProcessConnection.load(ordering: .relaxed))
         else { return false }

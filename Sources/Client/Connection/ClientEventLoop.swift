@@ -291,7 +291,7 @@ extension ClientEventLoop {
     /// cannot track it, or if another read is about to store its key.
     @inline(__always)
     func wireRequest(of call: PendingCall, on link: NodeLink) -> Request {
-        guard let nearCache, case .trackedGet(let key, let atLeast) = call.request else {
+        guard let nearCache, case .trackedGet(let key, let atLeast, _) = call.request else {
             return call.request
         }
         guard link.tracking?.reads.count ?? 0 < LinkTracking.maxReads,
@@ -302,7 +302,7 @@ extension ClientEventLoop {
 
     /// Records that a call which missed the near cache was sent as `request`, with this ID.
     func recordCacheMiss(of call: PendingCall, sentAs request: Request, _ id: UInt64) {
-        guard let nearCache, case .trackedGet(let key, let atLeast) = request,
+        guard let nearCache, case .trackedGet(let key, let atLeast, _) = request,
             case .sent(let link, _, _) = call.stage
         else { return }
         if link.tracking == nil { link.tracking = LinkTracking() }

@@ -58,7 +58,8 @@ extension GrepvineKeyspace {
     ///     value, or nil to delete the key. New bytes keep the content type of the old ones.
     /// - Returns: The version of the new value or of the deletion.
     /// - Throws: The error thrown by `transform`, `conflict` if every attempt lost to a concurrent
-    ///   write, or `wrongType` if the key holds a collection.
+    ///   write, `wrongType` if the key holds a collection, or `unavailable` if the only copy of the
+    ///   value is on a node that cannot be reached.
     @discardableResult
     public func update(
         _ id: some GrepvineBytesConvertible, expiration: GrepvineExpiration = .keep,
@@ -68,7 +69,8 @@ extension GrepvineKeyspace {
             throw GrepvineError.notApplied(
                 .badRequest, "maxAttempts is \(maxAttempts), the minimum is 1; nothing was sent")
         }
-        let (key, reader) = (key(for: id), with(consistency: .quorum).operations)
+        let key = key(for: id)
+        let reader = with(consistency: .quorum).operations.reading(.requiredValue)
         return try await client.observe(.update) {
             for attempt in 0..<maxAttempts {
                 if attempt > 0 { try await client.backOff(attempt) }

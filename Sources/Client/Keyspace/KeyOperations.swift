@@ -9,25 +9,51 @@ package struct KeyOperations: Sendable {
         /// Nil for the near cache if it covers the key, and otherwise for the default level.
         var level: GrepvineConsistency?
         var atLeast: GrepvineVersion?
+        var mode = ReadMode.value
     }
 
-    /// Whether the task runs the closure of `getOrCompute` or `withLease`. What such a closure reads
-    /// outlives it, so it must not be older than the fence or the lease (rule C7).
-    @TaskLocal static var isFenced = false
+    /// A closure whose reads outlive it, so that they must not be older than its start (rule C7).
+    enum Fence {
+        /// The closure of `getOrCompute`.
+        case computation
+        /// The closure of `withLease`. It may write on the strength of a read, so a value whose
+        /// holder cannot be reached is not a miss.
+        case lease
+    }
+
+    /// The outermost closure of this kind that the task runs, or else a lease within it.
+    @TaskLocal static var fence: Fence?
+
+    static var isFenced: Bool { fence != nil }
 
     let client: GrepvineClient
     var consistency: GrepvineConsistency?
     var timeout: Duration?
     var session: GrepvineSession?
+    /// The mode of all reads; nil to let the task's fence decide.
+    var readMode: ReadMode?
 
-    package init(_ client: GrepvineClient, consistency: GrepvineConsistency? = nil) {
-        (self.client, self.consistency) = (client, consistency)
+    package init(
+        _ client: GrepvineClient, consistency: GrepvineConsistency? = nil, readMode: ReadMode? = nil
+    ) {
+        self.client = client
+        self.consistency = consistency
+        self.readMode = readMode
+    }
+
+    /// Returns these options with another mode for reads.
+    func reading(_ mode: ReadMode) -> KeyOperations {
+        var copy = self
+        copy.readMode = mode
+        return copy
     }
 
     /// Combines the level, the session and the task's fence.
     func readOptions(for key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> ReadOptions {
         var options = ReadOptions(level: consistency, atLeast: atLeast)
-        if consistency == nil, Self.isFenced {
+        let fence = Self.fence
+        options.mode = readMode ?? (fence == .lease ? .requiredValue : .value)
+        if consistency == nil, fence != nil {
             options.level = client.configuration.readConsistency == .all ? .all : .quorum
         }
         switch session?.minVersion(of: key) {
@@ -61,8 +87,9 @@ package struct KeyOperations: Sendable {
                         return try await fetch(key, options)
                     } catch let error as GrepvineError where error.code == .unavailable {}
                 }
-                return try await fetch(
-                    key, ReadOptions(level: options.level ?? .one, atLeast: options.atLeast))
+                var options = options
+                options.level = options.level ?? .one
+                return try await fetch(key, options)
             }
         }
         if let version = entry??.version { session?.record(version, of: key) }
@@ -96,7 +123,8 @@ package struct KeyOperations: Sendable {
             return .trackedEntry(of: key, atLeast: options.atLeast)
         }
         return .entry(
-            of: key, options.level ?? client.configuration.readConsistency, atLeast: options.atLeast
+            of: key, options.level ?? client.configuration.readConsistency,
+            atLeast: options.atLeast, mode: options.mode
         )
     }
 
@@ -105,12 +133,13 @@ package struct KeyOperations: Sendable {
         try client.makeCall(readRequest(for: key, options), for: key, timeout: timeout)
     }
 
-    /// Reads a key from the cluster, and returns it with the cluster's time. A chunked collection
-    /// is not reassembled.
+    /// Reads a key from the cluster, and returns it with the cluster's time. A string may lack its
+    /// bytes, and a chunked collection is not reassembled.
     package func timedEntry(of key: GrepvineKey) async throws -> (StoredEntry, now: GrepvineTime)? {
         let options = readOptions(for: key)
         let read = TypedRequest.entry(
-            of: key, options.level ?? client.configuration.readConsistency, atLeast: options.atLeast
+            of: key, options.level ?? client.configuration.readConsistency,
+            atLeast: options.atLeast, mode: .header
         )
         return try await client.observe(.timeToLive) {
             try key.validate()

@@ -44,7 +44,7 @@ extension ClientEventLoop {
     /// the same route as one that names the level.
     private func applyDefaultLevel(to call: PendingCall) {
         switch call.request {
-        case .get(_, nil, _): if let level = defaultLevels.read { call.setLevel(level) }
+        case .get(_, nil, _, _): if let level = defaultLevels.read { call.setLevel(level) }
         case .set(let key, _, _, _, nil, _), .delete(let key, nil, _), .expire(let key, _, nil):
             guard let level = defaultLevels.write else { return }
             call.setLevel(nearCache?.writeLevel(of: key, default: level) ?? level)
@@ -426,7 +426,7 @@ extension ClientEventLoop {
 extension Request {
     var consistency: GrepvineConsistency? {
         switch self {
-        case .get(_, let level, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),
+        case .get(_, let level, _, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),
             .expire(_, _, let level):
             level
         default: nil

@@ -19,7 +19,8 @@ extension ClientEventLoop {
         guard call.mayFanOut, routesDirectly, let partition = call.partition else { return false }
         call.mayFanOut = false
         switch call.request {
-        case .get(let key, let level?, let atLeast) where level != .localQuorum:
+        case .get(let key, let level?, let atLeast, let mode)
+        where level != .localQuorum && mode != .header:
             guard let owners = owners(of: partition) else { return false }
             return startRead(key, level, atLeast, call, owners)
         case .set(let key, let value, let contentType, let expiration, let level?, nil)
@@ -276,7 +277,8 @@ extension ClientEventLoop {
     }
 
     /// Handles an owner that has only the witness of the value for which it was asked. Unless
-    /// another owner may yet send the value, a node takes over, because only nodes evict (rule E4).
+    /// another owner may yet send the value, a node takes over, which knows whether the holder is
+    /// silent and can wait for it.
     private func handleWitness(in fanOut: FanOutRequest, at index: Int) {
         holderReadsEndAt = now + Self.holderReadPeriod
         guard fanOut.awaitsValue, let step = fanOut.read?.disconnect(at: index) else {

@@ -98,9 +98,7 @@ struct LazyReadCoordinator {
     private func step(for step: ReadCoordinator.Step) -> Step {
         switch step {
         case .wait: return .wait
-        // Only a node may evict.
-        case .send(let requests):
-            return requests.contains { $0.evictionLimit != nil } ? .fallBack : .send(requests)
+        case .send(let requests): return .send(requests)
         case .readRepair, .reconcile: return .fallBack
         case .finish(let outcome):
             guard case .entry(let entry) = general[0].clientResponse(outcome, of: key) else {

@@ -215,7 +215,8 @@ extension PendingCall {
 
     func setLevel(_ level: GrepvineConsistency) {
         switch request {
-        case .get(let key, _, let atLeast): request = .get(key, level, atLeast: atLeast)
+        case .get(let key, _, let atLeast, let mode):
+            request = .get(key, level, atLeast: atLeast, mode: mode)
         case .set(let key, let value, let type, let expiration, _, let version):
             request = .set(key, value: value, type, expiration, level, retrying: version)
         case .delete(let key, _, let version): request = .delete(key, level, retrying: version)

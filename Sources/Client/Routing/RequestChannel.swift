@@ -33,7 +33,7 @@ package struct RequestChannel: Sendable {
     private func route(_ request: Request) -> (PendingCall.Target, timeout: Duration?) {
         let streamTimeout = client.configuration.grepTimeout
         switch request {
-        case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
             .atomic(let key, _), .prefixRule(let key):
             return (.owner(Partition(of: key)), nil)
         case .grepNext, .grepCancel, .changesNext, .changesCancel:

@@ -64,9 +64,10 @@ extension TypedRequest<PrefixStatistics> {
 extension TypedRequest<StoredEntry?> {
     @inline(__always)
     static func entry(
-        of key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion? = nil
+        of key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion? = nil,
+        mode: ReadMode = .value
     ) -> Self {
-        Self(.get(key, level, atLeast: atLeast)) {
+        Self(.get(key, level, atLeast: atLeast, mode: mode)) {
             if case .entry(let entry) = $0 { .some(entry) } else { nil }
         }
     }

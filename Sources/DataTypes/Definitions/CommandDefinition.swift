@@ -25,6 +25,8 @@ package final class CommandDefinition: Sendable {
         case set
         case setWithTTL(milliseconds: Bool)
         case delete
+        /// An ordinary read as BITFIELD_RO, if all operations are GET.
+        case bitField
         /// A Lua script, given as text or by its SHA1 digest.
         case script(byHash: Bool)
         /// A change of the database for the following commands.
@@ -54,6 +56,8 @@ package final class CommandDefinition: Sendable {
     let work: AtomicCommand.Work?
     /// The implementation on the value of one key.
     let handler: AtomicCommand.Handler?
+    /// The implementation of a command that reads a part of a string, on the stored bytes.
+    let partReader: AtomicCommand.PartReader?
     /// The implementation on the keys of a transaction, which prefers it to `handler`.
     let transactionHandler: TransactionContext.Handler?
 
@@ -63,7 +67,8 @@ package final class CommandDefinition: Sendable {
         categories: CommandCategories? = nil, access: CommandAccess.KeyRights?,
         reach: CommandAccess.Reach?, subcommands: [Subcommands] = [], route: Route? = nil,
         elements: ElementAccess? = nil, work: AtomicCommand.Work? = nil,
-        handler: AtomicCommand.Handler?, transactionHandler: TransactionContext.Handler?
+        partReader: AtomicCommand.PartReader? = nil, handler: AtomicCommand.Handler?,
+        transactionHandler: TransactionContext.Handler?
     ) {
         (self.name, self.arity, self.group, self.summary) = (name, arity, group, summary)
         (self.keys, isWrite, self.blocking) = (keys, write, blocking)
@@ -71,7 +76,11 @@ package final class CommandDefinition: Sendable {
         (self.handler, self.transactionHandler) = (handler, transactionHandler)
         collection = handler == nil ? nil : Self.collections[group]
         let isInPlace = write && collection != nil && collection != .stream
-        self.traits = isInPlace ? traits.union(.editsInPlace) : traits
+        self.partReader = partReader
+        var traits = traits
+        if isInPlace { traits.insert(.editsInPlace) }
+        if elements == .count { traits.insert(.noTouch) }
+        self.traits = traits
         self.elements = elements ?? (collection == nil ? nil : .few)
         var categories =
             categories ?? (subcommands.isEmpty ? .implied(by: group, isWrite: write) : [])
@@ -111,6 +120,28 @@ package final class CommandDefinition: Sendable {
             traits: traits, access: (access, access), reach: nil, route: route, elements: elements,
             work: work, handler: handler,
             transactionHandler: perKey ? countKeys(deleting: false) : nil)
+    }
+
+    /// Declares a command that reads a part of a string, and needs no copy of the rest.
+    static func readsPart(
+        _ name: String, _ arity: Int, _ group: String, _ summary: String,
+        traits: CommandTraits = [], _ read: @escaping AtomicCommand.PartReader
+    ) -> CommandDefinition {
+        let handler: AtomicCommand.Handler = { (value, arguments, context) throws(CommandFailure) in
+            guard let value else { return try read(RawSpan(), false, arguments, context) }
+            guard !value.contentType.isCollection else {
+                // As in Redis, an invalid argument is reported before the wrong type.
+                _ = try read(RawSpan(), false, arguments, context)
+                throw .wrongType
+            }
+            let bytes = value.bytes
+            // Safe: every bit pattern of the span is a valid byte.
+            return try read(unsafe bytes.span.bytes, true, arguments, context)
+        }
+        return CommandDefinition(
+            name, arity, group, summary, keys: KeySpec((1, 1, 1)), write: false, traits: traits,
+            access: (.read, .read), reach: nil, partReader: read, handler: handler,
+            transactionHandler: nil)
     }
 
     /// Declares a command that can modify the value of one key. See `reads` for `perKey`.

@@ -76,7 +76,7 @@ extension AtomicCommand {
     private static func readExpiry(_ name: String, _ format: ExpiryFormat, _ summary: String)
         -> CommandDefinition
     {
-        .reads(name, 2, "generic", summary, traits: .fast, route: .expiry(format)) {
+        .reads(name, 2, "generic", summary, traits: [.fast, .inspects], route: .expiry(format)) {
             (value, _, context) throws(CommandFailure) in
             .integer(value.map { format.number(for: $0.expiry, at: context.now) } ?? -2)
         }

@@ -6,7 +6,7 @@ extension TransactionContext {
         .multiKey(
             "object", -2, (2, 2, 1), "generic",
             "Returns the encoding or the reference count of a key's value.", write: false,
-            access: ([], []),
+            traits: .inspects, access: ([], []),
             subcommands: [
                 Subcommands("encoding refcount", [.keyspace, .read]),
                 Subcommands("help", .keyspace),
@@ -23,7 +23,7 @@ extension TransactionContext {
                         "    Always returns 1.",
                     ].map { .status($0) })
             }
-            let value = try transaction.stored(try arguments.copy(2))
+            let value = try transaction.header(of: try arguments.copy(2))
             switch subcommand {
             case "ENCODING": return value.map { .text($0.encoding) } ?? .null
             case "REFCOUNT": return value == nil ? .null : .integer(1)
@@ -36,14 +36,14 @@ extension TransactionContext {
         .multiKey(
             "memory", -2, (2, 2, 1), "server",
             "Estimates the memory that a key uses on one replica (MEMORY USAGE).", write: false,
-            access: ([], []), subcommands: [Subcommands("usage", .read)]
+            traits: .inspects, access: ([], []), subcommands: [Subcommands("usage", .read)]
         ) {
             (transaction, arguments) throws(CommandFailure) in
             guard try arguments.option(1) == "USAGE" else {
                 throw .error("ERR only MEMORY USAGE is supported; see INFO memory")
             }
             let key = try arguments.copy(2)
-            return try transaction.stored(key).map {
+            return try transaction.header(of: key).map {
                 .count($0.totalSize + key.count + Self.recordOverhead)
             } ?? .null
         },
@@ -62,6 +62,7 @@ extension StoredValue {
         case .chunkedHash, .chunkedSet: "hashtable"
         case .chunkedSortedSet: "skiplist"
         case .stream, .chunkedStream: "stream"
+        case _ where isWitness: "raw"
         default: Int64(decimal: bytes) != nil ? "int" : bytes.count <= 44 ? "embstr" : "raw"
         }
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 extension AtomicCommand {
-    /// The string commands, and the generic commands EXISTS, TYPE, DEL and UNLINK.
+    /// The string commands, and the generic commands EXISTS, TOUCH, TYPE, DEL and UNLINK.
     static let stringCommands: [CommandDefinition] = [
         .reads(
             "get", 2, "string", "Returns the string value of a key.",
@@ -10,23 +10,26 @@ extension AtomicCommand {
             (value, _, _) throws(CommandFailure) in reply(try stringValue(value))
         },
         .reads(
-            "strlen", 2, "string", "Returns the length of a string in bytes.", traits: .fast,
+            "strlen", 2, "string", "Returns the length of a string in bytes.",
+            traits: [.fast, .inspects],
             access: [], route: .length
         ) {
-            (value, _, _) throws(CommandFailure) in .count(try stringValue(value)?.bytes.count ?? 0)
+            (value, _, _) throws(CommandFailure) in
+            guard value?.contentType.isCollection != true else { throw .wrongType }
+            return .count(value?.sizeBound ?? 0)
         },
-        .reads("getrange", 4, "string", "Returns a substring of a string value.", range),
-        .reads("substr", 4, "string", "An alias of GETRANGE.", range),
+        .readsPart("getrange", 4, "string", "Returns a substring of a string value.", range),
+        .readsPart("substr", 4, "string", "An alias of GETRANGE.", range),
         .reads(
             "exists", -2, "generic", "Returns how many of the given keys exist.", perKey: true,
-            traits: .fast, access: [], route: .existence
-        ) {
-            (value, _, _) throws(CommandFailure) in .flag(value != nil)
-        },
+            traits: [.fast, .inspects], access: [], route: .existence, exists),
+        .reads(
+            "touch", -2, "generic", "Returns how many of the given keys exist.", perKey: true,
+            traits: [.fast, .headerOnly], access: [], route: .existence, exists),
         .reads(
             "type", 2, "generic",
             "Returns the type of a key: string, hash, list, set, zset, stream or none.",
-            traits: .fast, access: [], route: .type
+            traits: [.fast, .inspects], access: [], route: .type
         ) {
             (value, _, _) throws(CommandFailure) in
             .status(value?.contentType.redisName ?? "none")
@@ -34,11 +37,12 @@ extension AtomicCommand {
         .writes(
             "set", -3, "string",
             "Sets the string value of a key, optionally with a condition and an expiry.",
-            traits: [.keyspaceEvent, .clientRequest, .conditionalRequest], access: .write,
+            traits: [.keyspaceEvent, .clientRequest, .conditionalRequest, .headerOnly],
+            access: .write,
             reach: .readsWith(options: ["get", "ifeq"]), route: .set, set),
         .writes(
             "setnx", 3, "string", "Sets the string value of a key only if the key does not exist.",
-            traits: .fast, access: .write
+            traits: [.fast, .headerOnly], access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             guard value == nil else { return .flag(false) }
@@ -47,10 +51,12 @@ extension AtomicCommand {
         },
         .writes(
             "setex", 4, "string", "Sets the string value of a key with a time to live in seconds.",
-            access: .write, route: .setWithTTL(milliseconds: false), set(unit: "EX")),
+            traits: .headerOnly, access: .write, route: .setWithTTL(milliseconds: false),
+            set(unit: "EX")),
         .writes(
             "psetex", 4, "string",
-            "Sets the string value of a key with a time to live in milliseconds.", access: .write,
+            "Sets the string value of a key with a time to live in milliseconds.",
+            traits: .headerOnly, access: .write,
             route: .setWithTTL(milliseconds: true), set(unit: "PX")),
         .writes(
             "getset", 3, "string", "Sets the string value of a key and returns the previous value.",
@@ -72,11 +78,13 @@ extension AtomicCommand {
         },
         .writes(
             "del", -2, "generic", "Deletes keys. Each key is deleted independently.",
-            perKey: true, traits: [.removes, .deletesKey, .blind, .conditionalRequest],
+            perKey: true,
+            traits: [.removes, .deletesKey, .blind, .conditionalRequest, .headerOnly],
             access: .write, route: .delete, delete),
         .writes(
             "unlink", -2, "generic", "An alias of DEL.", perKey: true,
-            traits: [.fast, .removes, .deletesKey, .blind], access: .write, route: .delete, delete),
+            traits: [.fast, .removes, .deletesKey, .blind, .headerOnly], access: .write,
+            route: .delete, delete),
         .writes(
             "delifeq", 3, "string", "Deletes a key only if it holds the given string.",
             traits: [.fast, .removes], access: .write
@@ -132,14 +140,20 @@ extension AtomicCommand {
             access: .write, work: .padToRange, setRange),
     ]
 
-    /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection.
+    /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection, and
+    /// `needsHolder` for a witness.
     static func stringValue(_ value: StoredValue?) throws(CommandFailure) -> StoredValue? {
         guard value?.contentType.isCollection != true else { throw .wrongType }
+        guard value?.isWitness != true else { throw .needsHolder }
         return value
     }
 
     static func reply(_ value: StoredValue?) -> CommandReply {
         value.map { .bytes($0.bytes) } ?? .null
+    }
+
+    private static let exists: Handler = { (value, _, _) throws(CommandFailure) in
+        .flag(value != nil)
     }
 
     private static let delete: Handler = { (value, _, _) throws(CommandFailure) in
@@ -236,10 +250,11 @@ extension AtomicCommand {
     }
 
     /// Implements GETRANGE. Both offsets are inclusive, and negative offsets count from the end.
-    private static let range: Handler = { (value, arguments, _) throws(CommandFailure) in
-        let bytes = try stringValue(value)?.bytes ?? []
-        let (first, last) = (try arguments.integer(1), try arguments.integer(2))
-        return .bytes(Array(bytes[clampedRange(first, last, of: bytes.count)]))
+    private static let range: PartReader = { (bytes, _, arguments, _) throws(CommandFailure) in
+        let first = try arguments.integer(1)
+        let last = try arguments.integer(2)
+        let range = clampedRange(first, last, of: bytes.byteCount)
+        return .bytes([UInt8](copying: bytes.extracting(range)))
     }
 
     /// Converts inclusive start and stop indexes, which count from the end if negative, to a range

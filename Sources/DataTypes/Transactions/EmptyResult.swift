@@ -52,7 +52,9 @@ extension AtomicCommand {
         id == Self.blockingAttempt.id && arguments.count > 1 ? .named(CommandID(arguments[1])) : nil
     }
 
-    static let blockingAttempt = CommandDefinition.hidden(attemptName, traits: .editsInPlace) {
+    static let blockingAttempt = CommandDefinition.hidden(
+        attemptName, traits: [.editsInPlace, .headerOnly]
+    ) {
         (value, arguments, context) throws(CommandFailure) in
         guard arguments.count > 1 else { throw .wrongArity }
         let command = ArgumentVector([], followedBy: arguments.rest(1))
@@ -68,7 +70,9 @@ extension AtomicCommand {
 
     /// Runs the push that follows its name. It restores what has just been removed, so a full node
     /// accepts it.
-    static let putBack = CommandDefinition.hidden(putBackName, traits: [.removes, .editsInPlace]) {
+    static let putBack = CommandDefinition.hidden(
+        putBackName, traits: [.removes, .editsInPlace, .headerOnly]
+    ) {
         (value, arguments, context) throws(CommandFailure) in
         var transaction = TransactionContext(sharing: value, context)
         let head = [try arguments.copy(1), context.key]

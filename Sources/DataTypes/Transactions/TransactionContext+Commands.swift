@@ -46,7 +46,7 @@ extension TransactionContext {
 /// inside a transaction or script.
 extension CommandDefinition {
     static let shared = [
-        touch, flushdb, flushall, mget, mset, keys, scan, dbsize, randomkey, time, publish, ping,
+        flushdb, flushall, mget, mset, keys, scan, dbsize, randomkey, time, publish, ping,
         echo, select,
     ]
 
@@ -64,10 +64,6 @@ extension CommandDefinition {
     package static let select = CommandDefinition(
         "select", 2, "connection", "Selects the database, 0 to 15, for this connection.",
         traits: .fast, reach: .database, route: .select)
-
-    package static let touch = multiKey(
-        "touch", -2, (1, -1, 1), "generic", "Returns how many of the given keys exist.",
-        write: false, traits: .fast, access: ([], []), countKeys(deleting: false))
 
     package static let flushdb = flushCommand(
         "flushdb", "Deletes all keys of the selected database, on every node.", allDatabases: false)
@@ -112,7 +108,7 @@ extension CommandDefinition {
     package static let scan = multiKey(
         "scan", -2, (0, 0, 0), "generic",
         "Iterates over the key names of the cluster. Supports MATCH, COUNT and TYPE.", write: false,
-        reach: .listing, scanPage)
+        traits: .noTouch, reach: .listing, scanPage)
 
     package static let dbsize = multiKey(
         "dbsize", 1, (0, 0, 0), "server",
@@ -211,7 +207,7 @@ extension CommandDefinition {
         if options.type != nil { try transaction.prepare(names) }
         for key in names {
             if let type = options.type,
-                try transaction.stored(key.bytes)?.contentType.redisName != type.redisName
+                try transaction.header(of: key.bytes)?.contentType.redisName != type.redisName
             {
                 continue
             }
@@ -227,7 +223,7 @@ extension CommandDefinition {
             if keys.count > 1 { try transaction.prepare(keys.map { GrepvineKey($0) }) }
             var count = 0
             for key in keys
-            where try deletes ? transaction.delete(key) : transaction.stored(key) != nil {
+            where try deletes ? transaction.delete(key) : transaction.header(of: key) != nil {
                 count += 1
             }
             return .count(count)

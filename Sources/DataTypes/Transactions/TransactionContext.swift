@@ -31,6 +31,8 @@ package struct TransactionContext: Sendable {
         package let original: StoredValue?
         package fileprivate(set) var value: StoredValue?
         package fileprivate(set) var effects: Effects = []
+        /// Whether a command has used the key in a way that eviction counts as a read.
+        package fileprivate(set) var isTouched = false
         /// The innermost savepoint for which `undoLog` has the entry.
         fileprivate var savepoint = 0
     }
@@ -53,6 +55,11 @@ package struct TransactionContext: Sendable {
     /// The keys with whose local copies the run has continued, so that it finds all keys that it
     /// needs. If there are any, its result is only provisional.
     package private(set) var assumedKeys: [GrepvineKey] = []
+    /// The keys that have only a witness here, and whose bytes a command has needed. They count as
+    /// missing from then on, so the run must not be committed (rule E6).
+    package private(set) var missedKeys: [GrepvineKey] = []
+    /// Whether a command that may write or publish has been called, whatever its result.
+    package private(set) var hasCalledWrite = false
     /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
@@ -81,6 +88,8 @@ package struct TransactionContext: Sendable {
     private var missing: MissingInput?
     private var lacksChunks = false
     private var inputCount = 0
+    /// Whether the running command counts as a read of the keys that it accesses.
+    private var touchesKeys = true
     /// The entries as they were before their first change since each open savepoint.
     private var undoLog: [(position: Int, entry: Entry)] = []
     /// The number of the innermost savepoint, or 0, and the highest number so far.
@@ -213,10 +222,19 @@ package struct TransactionContext: Sendable {
     {
         guard missing == nil else { throw .missingInput }
         let definition = try Self.definition(of: command)
+        touchesKeys = !definition.traits.contains(.noTouch)
+        if definition.isWrite || definition.traits.contains(.publishes) { hasCalledWrite = true }
         guard let handler = definition.transactionHandler else {
             guard command.count > 1 else { throw .wrongArity }
             let arguments = CommandArguments(command.droppingKey())
-            return try apply(definition, arguments, to: position(of: command[1]))
+            let position = try position(of: command[1])
+            do {
+                return try apply(definition, arguments, to: position)
+            } catch {
+                guard error.code == .needsHolder else { throw error }
+                miss(at: position)
+                return try apply(definition, arguments, to: position)
+            }
         }
         let savepoint = beginSavepoint()
         var hasFailed = true
@@ -272,6 +290,12 @@ package struct TransactionContext: Sendable {
 
     /// Returns the index of a key's entry. If the key is not loaded, requests it and throws.
     private mutating func position(of name: ArraySlice<UInt8>) throws(CommandFailure) -> Int {
+        let position = try findOrLoad(name)
+        if touchesKeys { entries[position].isTouched = true }
+        return position
+    }
+
+    private mutating func findOrLoad(_ name: ArraySlice<UInt8>) throws(CommandFailure) -> Int {
         if let position = accessed.position(ofName: name) { return position }
         let input = inputs.keys.position(ofName: name)
         let key = input.map { inputs.keys[$0] } ?? GrepvineKey(Array(name))
@@ -309,13 +333,27 @@ package struct TransactionContext: Sendable {
         accessed.position(of: key).map { entries[$0].value } ?? inputs[key] ?? nil
     }
 
-    /// Returns the value of a key as stored.
+    /// Returns the value of a key as stored. A witness is a miss.
     mutating func stored(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
+        let position = try position(of: key[...])
+        if entries[position].value?.isWitness == true { miss(at: position) }
+        return entries[position].value
+    }
+
+    /// Returns the value of a key or its witness, for a command that needs no bytes of a string.
+    mutating func header(of key: [UInt8]) throws(CommandFailure) -> StoredValue? {
         let position = try position(of: key[...])
         return entries[position].value
     }
 
-    /// Returns the value of a key, and keeps a collection's parsed form for later commands.
+    private mutating func miss(at position: Int) {
+        missedKeys.append(entries[position].key)
+        entries[position].value = nil
+        noteToggle(of: entries[position].key)
+    }
+
+    /// Returns the value of a key or its witness, and keeps a collection's parsed form for later
+    /// commands.
     mutating func parsed(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
         let position = try position(of: key[...])
         entries[position].value?.parse(context)
@@ -335,7 +373,7 @@ package struct TransactionContext: Sendable {
 
     /// Returns the key's Redis type as a `GrepvineContentType.kind`, or nil if the key does not exist.
     mutating func kind(of key: [UInt8]) throws(CommandFailure) -> UInt8? {
-        try stored(key)?.contentType.kind
+        try header(of: key)?.contentType.kind
     }
 
     /// Declares keys that the command will use, so that the missing ones are fetched together.

@@ -96,6 +96,9 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
     /// commit record, a system record, a metadata record or a tag.
     package var isInternal: Bool { (10...15).contains(rawValue) || isChunked }
 
+    /// Whether this is the type of a user's string, and not of a collection or an internal record.
+    package var isString: Bool { rawValue < 10 }
+
     /// Whether keys of this type are internal and omitted from key listings.
     package var isHidden: Bool { isPinned || isChunk || self == .tag }
 
@@ -115,6 +118,8 @@ package struct Record: Hashable, Sendable {
     package var expiry: GrepvineTime?
     package var kind: RecordKind
     package var contentType: GrepvineContentType
+    /// Whether `value` is an encoded `Witness`, and not the value itself.
+    package internal(set) var isWitness = false
     /// The value's bytes; empty for a tombstone.
     package var value: [UInt8]
     /// The number with which a client has stored a computed value, to compare it with the value's
@@ -174,7 +179,7 @@ package enum RecordLayout {
     package static let isCompressed: UInt16 = 1 << 13
     /// Flag: the value is preceded by an 8-byte stamp, which is not 0.
     package static let isStamped: UInt16 = 1 << 14
-    /// Flag, used only by nodes: another owner holds the value, and only its length is here.
+    /// Flag, used only by nodes: another owner holds the value, and a `Witness` is in its place.
     package static let isWitness: UInt16 = 1 << 15
 
     /// The encoded size of a record in bytes, including padding.
@@ -252,7 +257,7 @@ extension Record {
         store(version.clock.rawValue, at: RecordLayout.clock)
         store(version.origin, at: RecordLayout.origin)
         store(UInt16(key.bytes.count), at: RecordLayout.keyLength)
-        store(flags, at: RecordLayout.flags)
+        store(isWitness ? flags | RecordLayout.isWitness : flags, at: RecordLayout.flags)
         store(contentType.rawValue, at: RecordLayout.contentType)
         copy(key.bytes, to: RecordLayout.headerSize)
         if let expiry { store(Self.encodedExpiry(expiry), at: keyEnd) }
@@ -270,12 +275,24 @@ extension Record {
     /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
     /// checksum is not verified, because the enclosing frame has its own.
     ///
-    /// - Parameter expected: A key whose storage the record shares if it has that key.
-    package init?(decoding bytes: RawSpan, expecting expected: GrepvineKey? = nil) {
+    /// - Parameters:
+    ///   - expected: A key whose storage the record shares if it has that key.
+    ///   - allowsWitness: Whether the record may be a witness.
+    package init?(
+        decoding bytes: RawSpan, expecting expected: GrepvineKey? = nil, allowsWitness: Bool = false
+    ) {
         guard bytes.byteCount > RecordLayout.headerSize else { return nil }
         let valueLength = Int(UInt32(littleEndian: bytes.loadUInt32(RecordLayout.valueLength)))
         let keyLength = bytes.loadUInt16(RecordLayout.keyLength)
-        let flags = UInt16(bytes.loadUInt16(RecordLayout.flags))
+        var flags = UInt16(bytes.loadUInt16(RecordLayout.flags))
+        let contentType = GrepvineContentType(rawValue: bytes[RecordLayout.contentType])
+        let isWitness = flags & RecordLayout.isWitness != 0
+        if isWitness {
+            guard allowsWitness, valueLength == Witness.size, contentType.isString else {
+                return nil
+            }
+            flags &= ~RecordLayout.isWitness
+        }
         let expires = flags & RecordLayout.expires != 0
         let isStamped = flags & RecordLayout.isStamped != 0
         let keyEnd = RecordLayout.headerSize + keyLength
@@ -303,8 +320,9 @@ extension Record {
                 origin: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.origin))),
             kind: flags & RecordLayout.isTombstone == 0 ? .value : .tombstone,
             expiry: expires ? GrepvineTime(milliseconds: expiry) : nil,
-            contentType: GrepvineContentType(rawValue: bytes[RecordLayout.contentType]),
+            contentType: contentType,
             value: [UInt8](copying: bytes.extracting(valueStart..<end)), stamp: stamp)
+        self.isWitness = isWitness
     }
 }
 

@@ -8,8 +8,6 @@ package struct ReadCoordinator: Sendable {
         package let owner: NodeID
         /// True to request the full record, false for only its version and state.
         package let wantsValue: Bool
-        /// The timestamp up to which the replica must first evict the key (rule E4).
-        package var evictionLimit: HybridTimestamp?
     }
 
     /// The reason that a replica returned no result.
@@ -36,6 +34,9 @@ package struct ReadCoordinator: Sendable {
     /// The final result of the read.
     package enum Outcome: Hashable, Sendable {
         case value(Record)
+        /// The key has a value, but the read has only its witness: the reader has asked for no
+        /// more, or no owner with the value could be reached.
+        case witness(Record)
         case absent
         case tombstone(GrepvineVersion)
         case expired(GrepvineVersion)
@@ -47,9 +48,17 @@ package struct ReadCoordinator: Sendable {
         /// The version of the value, tombstone or expired value; nil for other outcomes.
         package var version: GrepvineVersion? {
             switch self {
-            case .value(let record): record.version
+            case .value(let record), .witness(let record): record.version
             case .tombstone(let version), .expired(let version): version
             case .absent, .evicted, .failed: nil
+            }
+        }
+
+        /// The live value or its witness; nil for other outcomes.
+        package var liveRecord: Record? {
+            switch self {
+            case .value(let record), .witness(let record): record
+            case .absent, .tombstone, .expired, .evicted, .failed: nil
             }
         }
     }
@@ -69,8 +78,6 @@ package struct ReadCoordinator: Sendable {
     package private(set) var highestEpoch: UInt64?
     /// The newest reply that needs no further fetch: it includes the record, or has no value.
     private var newestComplete: ReplicaReadReply?
-    /// The highest version of which a replica has reported a witness.
-    package private(set) var newestWitness: GrepvineVersion?
     var replicas: [ReplicaState]
     private var phase = Phase.collecting
 
@@ -83,8 +90,6 @@ package struct ReadCoordinator: Sendable {
         var repairState = RepairState.none
         /// The version whose repair the replica has rejected as too old.
         var tooOld: GrepvineVersion?
-        /// The number of requests that have told the replica to evict the key.
-        var evictionRequests: UInt8 = 0
     }
 
     /// The kind of reply that is outstanding from a replica.
@@ -238,7 +243,6 @@ package struct ReadCoordinator: Sendable {
         if reply.isComplete, newestComplete.map({ reply.version > $0.version }) ?? true {
             newestComplete = reply
         }
-        if reply.state == .witness { newestWitness = max(reply.version, newestWitness ?? .zero) }
         if let known = replicas[index].reply {
             // Ignore a duplicate version-only reply while the value is outstanding.
             if replicas[index].awaits == .value, !reply.answersValueRequest,
@@ -278,8 +282,6 @@ package struct ReadCoordinator: Sendable {
     package var highestVersion: GrepvineVersion {
         replicas.reduce(.zero) { max($0, $1.reply?.version ?? .zero) }
     }
-
-    package var hasFoundRecord: Bool { replicas.contains { $0.reply?.isStoredRecord == true } }
 
     /// The replicas that count towards the level.
     var voters: ArraySlice<ReplicaState> { replicas[..<voterCount] }
@@ -361,11 +363,15 @@ package struct ReadCoordinator: Sendable {
             isMetBy: voters.count { $0.reply?.isRecovering == false }, rule: "R5",
             "have replied in sync")
         let highestVersion = highestVersion
-        if highestVersion.clock <= stablePoint { return recordEviction() ?? finish(.absent) }
+        if highestVersion.clock <= stablePoint { return finish(.absent) }
         guard let best = newestComplete, best.version >= highestVersion else {
             return fetch(highestVersion)
         }
-        if best.state == .evicted, let step = recordEviction() { return step }
+        return confirm(best)
+    }
+
+    /// Returns the newest reply if enough replicas have its version, and otherwise repairs them.
+    private mutating func confirm(_ best: ReplicaReadReply) -> Step {
         let stale = voters.indices.filter { index in
             replicas[index].countsTowardsQuorum && replicas[index].holds(olderThan: best.version)
         }
@@ -389,49 +395,29 @@ package struct ReadCoordinator: Sendable {
     }
 
     /// Asks all other owners for a value of which the replies so far have only witnesses. If none
-    /// that can be reached has it, the value is evicted (rule E4).
+    /// of them supplies it, the read returns the witness.
     private mutating func findHolder(of version: GrepvineVersion) -> Step {
         let others = replicas.indices.filter { !replicas[$0].wasQueried }
         if !others.isEmpty { return .send(others.map { makeRequest($0, wantsValue: true) }) }
         if replicas.contains(where: { $0.awaits != .nothing }) { return .wait }
-        // An owner that has refused the request may well have the value.
+        // An owner that has refused the request can be asked again.
         if replicas.contains(where: { $0.failure ?? .unreachable != .unreachable }) {
             return finish(.failed(quorumFailure(failureCode)))
         }
-        return recordEviction() ?? finish(.evicted(.upperBound(version.clock)))
+        let witnesses = replicas.compactMap(\.reply).filter { $0.version == version }
+        invariant(
+            witnesses.first?.state == .witness, rule: "E3", "no owner has reported \(version)")
+        // The holder itself has only the witness, and is about to evict it. A read of a single
+        // replica knows nothing about the holder.
+        let isLost = witnesses.count == owners.count && owners.count > 1
+        return isLost ? finish(.evicted(.upperBound(version.clock))) : confirm(witnesses[0])
     }
 
     /// Whether the read has a quorum of versions, and waits only for the holder's value.
     package var awaitsHolder: Bool {
-        guard let newestWitness, phase == .collecting, validReplies >= needed else { return false }
-        return newestWitness == highestVersion && !replicas.contains { $0.evictionRequests > 0 }
-    }
-
-    private static let maxEvictionRequests: UInt8 = 8
-
-    /// Tells the voting replicas to evict the newest witness before the read reports a miss. Its
-    /// holder could otherwise return, and form a quorum with a witness. Returns nil when enough
-    /// have done so, if the read has found no witness, and if it may be stale anyway.
-    private mutating func recordEviction() -> Step? {
-        guard let limit = newestWitness?.clock, level != .one || owners.count == 1 else {
-            return nil
-        }
-        // A replica reports an eviction below its stable point as absence.
-        let behind = voters.indices.filter { index in
-            guard let reply = replicas[index].reply, !reply.isRecovering else { return false }
-            return reply.version < .upperBound(limit) && reply.stablePoint < limit
-        }
-        guard validReplies - behind.count < needed else { return nil }
-        var requests: [ReplicaRequest] = []
-        for index in behind where replicas[index].awaits == .nothing {
-            guard replicas[index].evictionRequests < Self.maxEvictionRequests else {
-                return finish(.failed(quorumFailure(.unavailable)))
-            }
-            replicas[index].evictionRequests += 1
-            requests.append(makeRequest(index, wantsValue: false))
-            requests[requests.count - 1].evictionLimit = limit
-        }
-        return requests.isEmpty ? .wait : .send(requests)
+        guard phase == .collecting, validReplies >= needed else { return false }
+        let version = highestVersion
+        return replicas.contains { $0.reply?.state == .witness && $0.reply?.version == version }
     }
 
     /// Decides the next step of blocking read repair. The read finishes only when enough in-sync
@@ -490,8 +476,8 @@ package struct ReadCoordinator: Sendable {
         case .tombstone: .tombstone(reply.version)
         case .expired: .expired(reply.version)
         case .evicted: .evicted(reply.version)
-        case .value: reply.record.map(Outcome.value) ?? .absent
-        case .witness: invariantFailure(rule: "E4", "a read returns the witness \(reply.version)")
+        case .value, .witness:
+            reply.record.map { $0.isWitness ? .witness($0) : .value($0) } ?? .absent
         }
     }
 

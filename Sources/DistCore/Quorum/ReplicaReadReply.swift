@@ -13,7 +13,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
         /// replicas' versions that are not newer, since they may be stale, but deletes nothing
         /// there (rule E1).
         case evicted = 4
-        /// The replica has the version of a value, which may have expired, but not its bytes.
+        /// The replica has a live value's witness, which is the reply's record, but not its bytes.
         case witness = 5
     }
 
@@ -68,7 +68,9 @@ package struct ReplicaReadReply: Hashable, Sendable {
     }
 
     /// Whether the reply needs no further fetch: it carries the record, or the state has no value.
-    package var isComplete: Bool { record != nil || state == .tombstone || !isStoredRecord }
+    package var isComplete: Bool {
+        record != nil && state != .witness || state == .tombstone || !isStoredRecord
+    }
 
     /// Whether the reply is all that a request for the value can get from the replica.
     package var answersValueRequest: Bool { isComplete || state == .witness }

@@ -2,7 +2,8 @@
 /// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Request: Hashable, Sendable {
     /// Reads a key. With `atLeast`, the read never returns an older version than that (rule R4).
-    case get(GrepvineKey, GrepvineConsistency?, atLeast: GrepvineVersion? = nil)
+    case get(
+        GrepvineKey, GrepvineConsistency?, atLeast: GrepvineVersion? = nil, mode: ReadMode = .value)
     /// Writes a key. `retrying` repeats an attempt with an unknown outcome under its original
     /// version (rule W4). A retry succeeds only while no newer version is stored, and cannot use
     /// the expiration `.keep`.
@@ -22,8 +23,9 @@ package enum Request: Hashable, Sendable {
     indirect case subscription(SubscriptionRequest)
     /// Reads a key at QUORUM for a client that caches it. The response is `.tracked` if the
     /// connection now holds the key, and `.entry` if the result must not be cached. It takes
-    /// its turn among the connection's other requests for the key.
-    case trackedGet(GrepvineKey, atLeast: GrepvineVersion? = nil)
+    /// its turn among the connection's other requests for the key. The mode is not encoded,
+    /// because only a Redis connection sets it.
+    case trackedGet(GrepvineKey, atLeast: GrepvineVersion? = nil, mode: ReadMode = .value)
     /// Waits for invalidations of the keys that this connection holds. `after` is the sequence
     /// number of the last `InvalidationBatch` received on the connection, or 0.
     case invalidations(after: UInt64)
@@ -103,6 +105,19 @@ package enum Request: Hashable, Sendable {
             true
         }
     }
+}
+
+/// The part of a string that a read needs, which decides its reply while the only copy of the value
+/// cannot be reached (docs/design/witnesses.md). The raw values are part of the protocol.
+package enum ReadMode: UInt8, Sendable {
+    /// The value. The read misses while its holder cannot be reached.
+    case value
+    /// The value, for a reader that would act on a miss. The read waits for the holder, and fails
+    /// with `unavailable` if the holder does not return.
+    case requiredValue
+    /// The version, type, expiry and length. The entry may omit the bytes of a string, and eviction
+    /// does not count the read.
+    case header
 }
 
 /// The expiry to set when a key is written, like the expiry options of Redis's SET command.
@@ -193,6 +208,12 @@ package struct StoredEntry: Hashable, Sendable {
     /// Whether a newer version may exist, because the read used consistency level ONE on a key with
     /// several replicas.
     package var mayBeStale: Bool
+    /// The length of a string whose bytes a read with `ReadMode.header` has omitted. It is not
+    /// encoded, so only the front ends of a node have it.
+    package var omittedLength: Int?
+
+    /// The length of the value in bytes.
+    package var length: Int { omittedLength ?? value.count }
 
     package init(
         value: [UInt8], contentType: GrepvineContentType, version: GrepvineVersion,
@@ -208,8 +229,10 @@ package struct StoredEntry: Hashable, Sendable {
 
     package init(_ record: Record, mayBeStale: Bool) {
         self.init(
-            value: record.value, contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale, stamp: record.stamp)
+            value: record.isWitness ? [] : record.value, contentType: record.contentType,
+            version: record.version, expiry: record.expiry, mayBeStale: mayBeStale,
+            stamp: record.stamp)
+        omittedLength = record.witness?.length
     }
 }
 

@@ -147,7 +147,7 @@ extension PrometheusRenderer {
             "evictions_total",
             "Keys evicted from this node to free memory, by reason: limit (not read"
                 + " recently), expired (TTL had run out), peer (another replica evicted the"
-                + " key), lost (this node had a witness, and no replica had the value).",
+                + " key), lost (this node was the holder, and no replica had the value).",
             by: "reason",
             [
                 ("limit", store.evictions.unread), ("expired", store.evictions.expired),

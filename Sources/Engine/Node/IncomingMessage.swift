@@ -139,10 +139,11 @@ struct IncomingMessage {
         case .evict: try require(replica.handleEvict(body, from: sender, context))
         case .readReport: try require(node.peerBatches.handleReadReport(body, replica))
         case .roomRequest: replica.makeRoom(try decode(), for: sender, context)
-        case .lostValue: replica.evict(try decode(LostValueMessage.self), context)
         case .valueRequest:
             node.restorer.handle(try decode(ValueRequestMessage.self), envelope, context, replica)
         case .valueReply: try require(node.restorer.handleReply(body, envelope, context, replica))
+        case .holderProbe: _ = context.send(.holderProbeReply, request, to: sender)
+        case .holderProbeReply: node.holderProbe.handleReply(envelope, replica)
         case .behind: node.antiEntropy.handleBehind(try decode(), context, replica)
         case .memberReport: try deliverMemberReport(to: node)
         case .clock: deliverClockRequest(to: node)

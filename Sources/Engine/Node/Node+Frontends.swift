@@ -15,11 +15,11 @@ extension Node {
     package func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
         _ id: RequestID,
-        projection: AtomicCommand? = nil
+        as command: AtomicCommand? = nil
     ) -> Bool {
         canAcceptRequests
             && reads.begin(
-                getting: key, hash, level: level, id, projection: projection, context, replica)
+                getting: key, hash, level: level, id, as: command, context, replica)
     }
 
     /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the

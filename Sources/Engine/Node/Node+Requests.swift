@@ -72,7 +72,9 @@ extension Node {
         _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil,
         after written: GrepvineVersion, until end: Instant
     ) {
-        guard admit(.request(request, id, after: written, until: end), id) else { return }
+        guard admit(.request(request, id, as: command, after: written, until: end), id) else {
+            return
+        }
         execute(request, id, as: command, after: written, until: end)
     }
 
@@ -82,27 +84,28 @@ extension Node {
         after written: GrepvineVersion, until end: Instant
     ) {
         switch request {
-        case .get(let key, let level, let atLeast):
+        case .get(let key, let level, let atLeast, let mode):
             guard validate(key, allowingTag: true, id) else { return }
-            let others = context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
             let level = level ?? context.configuration.readConsistency
-            let isRemote = others.isEmpty && !context.isOwner(of: Partition(of: key))
-            let projection = isRemote && command.map(ReadExtent.init) != .all ? command : nil
-            if atLeast == nil, others.isEmpty, projection == nil,
-                level == .quorum || written == .zero,
-                reads.begin(key, level, id, until: end, context, replica)
+            // A block has a reply of its own, which no other read can share.
+            let others =
+                command?.isBatch == true
+                ? [] : context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
+            if atLeast == nil, others.isEmpty, level == .quorum || written == .zero,
+                reads.begin(key, level, id, as: command, mode: mode, until: end, context, replica)
             {
                 return
             }
+            let client = ClientRead([.init(id, as: command)] + others, mode: mode)
             reads.read(
-                key, level: level, atLeast: atLeast ?? written, projection: projection,
-                purpose: .get(id, others),
-                deadline: end, context, replica)
-        case .trackedGet(let key, let atLeast):
+                key, level: level, atLeast: atLeast ?? written, projection: client.projection,
+                purpose: .get(client), deadline: end, context, replica)
+        case .trackedGet(let key, let atLeast, let mode):
             guard validate(key, allowingTag: true, id) else { return }
             tracker.beginRead(of: key, id, now: context.now.instant)
+            let client = ClientRead([.init(id, as: command)], mode: mode)
             reads.read(
-                key, level: .quorum, atLeast: atLeast ?? written, purpose: .trackedGet(id),
+                key, level: .quorum, atLeast: atLeast ?? written, purpose: .trackedGet(client),
                 deadline: end, context, replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             guard validate(key, id), context.validate(value, contentType, id),
@@ -221,7 +224,8 @@ extension Node {
             atomicCommands.execute(QueuedCommand(mutation, for: client), on: key, context, replica)
         } else if change == .delete {
             reads.read(
-                key, level: level, atLeast: written, purpose: .delete(client), deadline: end,
+                key, level: level, atLeast: written, projection: .header, purpose: .delete(client),
+                deadline: end,
                 context, replica)
         } else {
             writes.write(mutation, for: client, context, replica)
@@ -291,8 +295,8 @@ extension Node {
             command.size + CollectionPageRequest.maxPageSize
         case .atomic(let key, let operation):
             operation.size + key.bytes.withUnsafeBytes { expectedBytes($0) }
-        case .get(let key, _, _), .delete(let key, _, _), .expire(let key, _, _),
-            .trackedGet(let key, _):
+        case .get(let key, _, _, _), .delete(let key, _, _), .expire(let key, _, _),
+            .trackedGet(let key, _, _):
             key.bytes.withUnsafeBytes { expectedBytes($0) }
         default: nil
         }
@@ -345,7 +349,7 @@ extension Node {
             switch waiter.continuation {
             case .effect(let effect): context.perform(effect)
             case .event(let event): context.emit(event)
-            case .request(_, let id, _, _), .transaction(_, let id): start(waiter, id)
+            case .request(_, let id, _, _, _), .transaction(_, let id): start(waiter, id)
             }
             dispatchEvents()
             // As after a batch, everything that has become ready is started.
@@ -362,7 +366,8 @@ extension Node {
         if case .transaction(let transaction, _) = waiter.continuation {
             return transactions.run(transaction, id, context, replica)
         }
-        guard case .request(let request, _, let written, var end) = waiter.continuation else {
+        guard case .request(let request, _, let command, let written, var end) = waiter.continuation
+        else {
             return
         }
         // A write must not start late, because its client may have given up and gone on.
@@ -377,15 +382,16 @@ extension Node {
         } else {
             end = end + (context.now.instant - waiter.since)
         }
-        execute(request, id, after: written, until: end)
+        execute(request, id, as: command, after: written, until: end)
     }
 
     private func estimateReply(to work: MemoryBudget.Continuation) -> ReplyEstimate {
         var estimate = ReplyEstimate()
         switch work {
-        case .request(.get(let key, _, _), _, _, _), .request(.trackedGet(let key, _), _, _, _):
+        case .request(.get(let key, _, _, _), _, _, _, _),
+            .request(.trackedGet(let key, _, _), _, _, _, _):
             estimate.bytes = key.bytes.withUnsafeBytes { expectedBytes($0) }
-        case .request(.atomic(let key, let command), _, _, _):
+        case .request(.atomic(let key, let command), _, _, _, _):
             replySizes.add(command, on: key, to: &estimate, context, replica)
             estimate.bytes += replica.writeMemory(of: command, on: key)
         case .request, .effect, .event: break
@@ -428,6 +434,23 @@ extension Node {
     func resumePostponed() {
         while let (event, span) = context.takePostponed() {
             call(in: span) { context.emit(event) }
+        }
+    }
+
+    /// Runs or fails work that has needed a value whose holder could not be reached.
+    func perform(_ step: HolderWaits.Step) {
+        switch step {
+        case .wait: break
+        case .run(let work, let key):
+            let outer = context.enter(work.request.flatMap { context.spans.span(of: $0) })
+            defer { context.enter(outer) }
+            switch work {
+            case .command(let queued): context.emit(.execute(queued, key))
+            case .transaction(let transaction, let id): context.emit(.attempt(transaction, id))
+            }
+        case .fail(.command(let queued), let failure):
+            atomicCommands.proposer.fail(queued, with: failure, context)
+        case .fail(.transaction(_, let id), let failure): context.reply(.failure(failure), to: id)
         }
     }
 

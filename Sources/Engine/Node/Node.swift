@@ -67,6 +67,9 @@ package final class Node {
     package internal(set) var recovery: ReplicaRecovery
     /// Fetches the values of witnesses that this node should hold (rules E3, E5).
     package internal(set) var restorer = ValueRestorer()
+    var holderProbe = HolderProbe()
+    /// Holds the commands and transactions that wait for the holder of a value (rule E6).
+    package internal(set) var holderWaits = HolderWaits()
     /// Agrees with the other owners on which tombstones they all hold, and purges those (rules
     /// T1–T5).
     package internal(set) var tombstoneGC: TombstoneGC
@@ -314,6 +317,7 @@ package final class Node {
             writes.write(mutation, for: client, context, replica)
         case .execute(let queued, let key):
             atomicCommands.execute(queued, on: key, context, replica)
+        case .holderMissed(let work, let key): perform(holderWaits.add(work, needing: key, context))
         case .commandFinished(let requester, let response): deliver(response, to: requester)
         case .feedMemoryGranted(let id): _ = feeds.recipient(of: id)
         case .trackedWritesBegan(let keys, let session):
@@ -357,7 +361,6 @@ extension Node {
         case .chunk(let collection, let name):
             atomicCommands.proposer.handleChunkRead(name, of: collection, outcome, context, replica)
         case .transaction(let id, _, _):
-            replica.countRead(of: key, outcome, context)
             transactions.handleRead(outcome, of: key, for: id, context, replica)
         case .commitPart(let id):
             promiseResolver.handleCommitPart(outcome, of: id, context, replica)
@@ -367,9 +370,9 @@ extension Node {
         case .zone(.reply(let response, let id)): context.reply(response, to: id)
         case .zone(.transaction(let id)): transactions.handleWrite(nil, for: id, context, replica)
         case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, context, replica)
-        case .trackedGet(let id):
-            replica.countRead(of: key, outcome, context)
-            tracker.finishTrackedRead(key, id, outcome, context, replica)
+        case .trackedGet(let client):
+            if case .value = outcome { client.count(outcome, of: key, context, replica) }
+            tracker.finishTrackedRead(key, client.readers[0].id, outcome, context, replica)
         case .feed(let id): feeds.finishRead(id, outcome, context)
         case .get, .watch, .delete: break
         }

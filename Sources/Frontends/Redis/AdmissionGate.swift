@@ -67,7 +67,8 @@ struct AdmissionGate: ~Copyable {
         } else if state.isSubscribed {
             mode = state.version == .two ? .subscribed : .general
         } else {
-            mode = allowsFastPath && state.tracking == nil && database == 0 ? .fast : .general
+            let isPlain = state.tracking == nil && state.watched == nil && database == 0
+            mode = allowsFastPath && isPlain ? .fast : .general
         }
     }
 

@@ -32,6 +32,8 @@ struct PendingCommand {
     /// Whether `requestKind` is `.get`. Matching the large enum would copy it for every key.
     let isRead: Bool
     let format: ReplyFormat
+    /// The command that a read evaluates on each key; nil if its reply is the value.
+    private(set) var readCommand: AtomicCommand?
     /// Total number of requests. `sentCount` of them have been sent.
     let requestCount: Int
     /// If true, the command starts after all earlier commands have completed, and later commands
@@ -57,6 +59,12 @@ struct PendingCommand {
         self.isBarrier = isBarrier
     }
 
+    /// Creates a command that makes one ordinary read for each of its keys.
+    init(reading command: AtomicCommand?, _ format: ReplyFormat, requestCount: Int = 1) {
+        self.init(.get, format, requestCount: requestCount)
+        readCommand = command
+    }
+
     /// A transaction does not overlap with other commands of its client, except with the
     /// transactions that commit together with it.
     init(_ transaction: Transaction, _ format: ReplyFormat = .commandReply) {
@@ -75,14 +83,11 @@ struct PendingCommand {
         }
     }
 
-    private static let exists = AtomicCommand("exists")
-
     /// Each request of a plain read or write as an atomic command with the same reply; nil if there
     /// is none.
     func atomicForm(_ arguments: RESPArguments) -> AtomicCommand? {
+        if let readCommand { return readCommand }
         switch (requestKind, format) {
-        case (.get, .readCommand(let command, _)): return command
-        case (.get, .existingCount): return Self.exists
         case (.get, .values): return nil
         case (.get, _), (.set, _), (.delete, _):
             guard requestCount == 1 else { return nil }

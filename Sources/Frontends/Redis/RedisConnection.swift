@@ -492,13 +492,7 @@ extension RedisConnection {
             hashKeys(hashed, of: arguments, node)
         }
         let hash = readKeys[index - hashed.lowerBound].hash
-        var projection: AtomicCommand?
-        if !node.context.isOwner(of: hash.partition), let read = command.atomicForm(arguments),
-            ReadExtent(of: read) != .all
-        {
-            projection = read
-        }
-        guard let size = beginRead(arguments[index + 1], hash, projection: projection, node: node)
+        guard let size = beginRead(arguments[index + 1], hash, as: command.readCommand, node: node)
         else { return false }
         queue.append(
             command.format, state.version, isLast: index + 1 == command.requestCount, size: size)
@@ -509,12 +503,12 @@ extension RedisConnection {
     /// value. Returns nil, without side effects, if the fast path does not take the read.
     @inline(__always)
     private func beginRead(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, projection: AtomicCommand? = nil, node: Node
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, as command: AtomicCommand? = nil, node: Node
     ) -> Int? {
         let size = node.expectedBytes(key, hash)
         guard size < node.context.budget.minLargeSize,
             node.begin(
-                getting: key, hash, level: state.readLevel, nextRequest, projection: projection)
+                getting: key, hash, level: state.readLevel, nextRequest, as: command)
         else { return nil }
         return size
     }
@@ -715,12 +709,13 @@ extension RedisConnection {
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
             if node.replica.store.hasLargeRecords,
-                case .readCommand(_, let key) = pendingCommand.format
+                case .readCommand(let read, let key) = pendingCommand.format,
+                read.stringAccess == .value || read.definition?.traits.contains(.fast) != true
             {
                 let length = node.replica.valueLength(of: key, Partition(of: key))
                 node.context.slice.charge(bytes: length)
             }
-            if pendingCommand.isRead, !state.cachesReply,
+            if pendingCommand.isRead, !state.cachesReply, state.watched == nil,
                 beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: node)
             {
                 continue
@@ -764,7 +759,7 @@ extension RedisConnection {
             return node.watch(key(index + 1), id)
         case .flush: request = .flush
         case .get:
-            request = .get(key(index + 1), state.readLevel)
+            request = .get(key(index + 1), state.readLevel, mode: state.readMode)
             size = node.expectedBytes(arguments[index + 1])
         case .delete:
             request = .delete(key(index + 1), state.writeLevel)
@@ -791,17 +786,23 @@ extension RedisConnection {
         }
         queue.append(format, state.version, isLast: isLast, size: size)
         guard state.tracking == nil, let atomic = command.atomicForm(arguments) else {
-            return submit(request, id, node: node)
+            return submit(request, id, as: command.readCommand, node: node)
         }
         node.submit(request, id, as: atomic, isFollowed: false)
         if !node.isBatching { node.endBatch() }
     }
 
     /// Passes a request that has its place in the queue to the node.
-    func submit(_ request: Request, _ id: RequestID, node: Node) {
+    ///
+    /// - Parameter command: The command for which a read fetches the value.
+    func submit(_ request: Request, _ id: RequestID, as command: AtomicCommand? = nil, node: Node) {
         waitForZone(after: request, id, node: node)
         let request = state.tracking == nil ? request : tracked(request, id, node: node)
-        node.handle(.request(request, id, deadline: nil), at: node.now)
+        guard let command else {
+            return node.handle(.request(request, id, deadline: nil), at: node.now)
+        }
+        node.submit(request, id, as: command, isFollowed: false)
+        if !node.isBatching { node.endBatch() }
     }
 
     private func mayPublish(_ command: PendingCommand) -> Bool {
@@ -844,6 +845,7 @@ extension RedisConnection {
     func onBehalfOfClient(_ transaction: Transaction, _ node: Node) -> Transaction {
         var transaction = transaction
         transaction.waitsForZone = writesAtLocalQuorum(node)
+        transaction.requiresValues = state.readMode == .requiredValue
         transaction.permissions = TransactionPermissions(
             user: gate.caller.name, rights: gate.caller.permissions)
         if state.tracking != nil {

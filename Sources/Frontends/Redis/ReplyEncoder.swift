@@ -72,11 +72,28 @@ struct ReplyEncoder {
     }
 
     func result(of command: AtomicCommand, on value: inout StoredValue?) -> CommandReply {
-        command.apply(
-            to: &value,
-            AtomicCommand.Context(
-                now: now.wall, microseconds: now.instant.nanoseconds / 1000 % 1000,
-                maxValueSize: .max, maxReplySize: maxReplySize, pathType: JSONQuery.self))
+        command.apply(to: &value, commandContext)
+    }
+
+    /// Evaluates a command that only reads. It copies a string only if the command needs all of it.
+    private func result(of command: AtomicCommand, on value: FetchedValue?) -> CommandReply {
+        if let value, value.contentType.isString, command.stringAccess != .value {
+            let header = StoredValue(
+                witness: Witness(length: value.bytes.count), value.contentType,
+                expiry: value.recordExpiry)
+            let bytes = value.bytes
+            let reply = command.reply(
+                to: header, bytes.bytes, maxSize: maxReplySize, commandContext)
+            if let reply { return reply }
+        }
+        var stored = value?.stored
+        return result(of: command, on: &stored)
+    }
+
+    private var commandContext: AtomicCommand.Context {
+        AtomicCommand.Context(
+            now: now.wall, microseconds: now.instant.nanoseconds / 1000 % 1000, maxValueSize: .max,
+            maxReplySize: maxReplySize, pathType: JSONQuery.self)
     }
 
     func append(
@@ -233,9 +250,8 @@ extension ReplyEncoder {
             {
                 return
             }
-            var stored = value?.stored
             append(
-                result(of: command, on: &stored), nullEncoding: command.nullEncoding, version,
+                result(of: command, on: value), nullEncoding: command.nullEncoding, version,
                 to: &output)
         case .values:
             output.appendArrayHeader(1)

@@ -41,7 +41,11 @@ struct KeyReadHandler: HTTPHandler {
         let key = request.key
         level = request.session.level(
             forReading: key, requested: request.level ?? call.node.configuration.readConsistency)
-        call.submit(.get(key, level, atLeast: request.session.version(of: key)))
+        let needsValue = !call.request.isHead || lines != nil || path != nil || decoding != nil
+        call.submit(
+            .get(
+                key, level, atLeast: request.session.version(of: key),
+                mode: needsValue ? .value : .header))
     }
 
     mutating func deliver(
@@ -133,6 +137,9 @@ struct KeyReadHandler: HTTPHandler {
             (status, body) = (206, body.dropFirst(offsets.lowerBound).prefix(offsets.count))
         }
         headers += [.contentType(type.mediaType), HTTPHeader("accept-ranges", "bytes")]
+        if let length = entry.omittedLength {
+            return call.respondToHead(headers: headers, length: length, &output)
+        }
         body.withUnsafeBytes { call.respond(status, headers: headers, body: $0, &output) }
     }
 

@@ -62,7 +62,7 @@ struct KeyWriteHandler: HTTPHandler {
         }
         guard isEdit, requestedType == nil else { return try write(over: nil, &call) }
         isReading = true
-        call.submit(.get(key, .quorum))
+        call.submit(.get(key, .quorum, mode: .header))
     }
 
     private mutating func write(over old: StoredEntry?, _ call: inout HTTPCall)
@@ -173,7 +173,7 @@ struct KeyWriteHandler: HTTPHandler {
             let kind: SchemaViolation.Kind = code == .invalidJSON ? .invalidJSON : .schema
             let reason = detail.dropFirst("\(kind.rawValue): ".count)
             return HTTPProblem(422, kind.rawValue, reason + "; nothing was written")
-        case .other, .notInteger, .needsTransaction: return .badRequest(detail)
+        case .other, .notInteger, .needsTransaction, .needsHolder: return .badRequest(detail)
         }
     }
 

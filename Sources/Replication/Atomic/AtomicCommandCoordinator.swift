@@ -225,7 +225,8 @@ package struct AtomicCommandCoordinator {
     private mutating func finish(
         _ requestID: UInt64, _ response: Response, _ context: NodeContext
     ) {
-        proposer.sendReply(remove(requestID).queued.requester, response, context)
+        let pending = remove(requestID)
+        proposer.finish(pending.queued, on: pending.key, response, context)
     }
 
     /// Returns a command that is due, or that a query is about.

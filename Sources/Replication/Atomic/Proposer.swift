@@ -379,12 +379,13 @@ package struct Proposer {
             context.metrics.atomicCommands += UInt64(round.batch.count)
         }
         for index in round.batch.indices {
-            let requester = round.batch[index].requester
             if case .atomic(_, let version) = response {
                 let version = round.version(ofCommand: index, below: version)
-                sendReply(requester, .atomic(round.replies[index], version), context)
+                finish(
+                    round.batch[index], on: queue.key, .atomic(round.replies[index], version),
+                    context)
             } else {
-                sendReply(requester, response, context)
+                sendReply(round.batch[index].requester, response, context)
             }
         }
         count -= round.batch.count
@@ -527,7 +528,7 @@ package struct Proposer {
     ) {
         let round = queue.round
         var value: StoredValue?
-        if case .value(let record) = outcome { value = StoredValue(record) }
+        if let record = outcome.liveRecord { value = StoredValue(record) }
         let chunks = value?.contentType.isChunked == true ? ChunkCache(round.loadedChunks) : nil
         value?.chunks = chunks
         let version = outcome.storedVersion
@@ -580,6 +581,10 @@ package struct Proposer {
                 continue
             }
             if let mutation = command.mutation {
+                guard mutation.change != .expire || value?.isWitness != true else {
+                    round.replies.append(CommandFailure.needsHolder.reply)
+                    continue
+                }
                 let effect = mutation.apply(to: &value, now: context.now.wall)
                 if effect.contains(.written) {
                     (hasChanged, lastMutation) = (true, (round.replies.count, value))
@@ -598,6 +603,8 @@ package struct Proposer {
                         on: key, value: &value, isDelete: &isDelete, commandContext, context,
                         replica))
                 value?.chunks = before?.chunks
+            } else if value?.isWitness == true {
+                round.replies.append(command.apply(toWitness: &value, commandContext))
             } else {
                 round.replies.append(
                     command.apply(to: &value, of: key, commandContext, replica.store))
@@ -670,7 +677,7 @@ package struct Proposer {
             replica.releaseEverywhere(round.ballot, on: collection, context)
             return finishRound(of: queue, .failure(context.failure(for: quorumFailure)), context)
         case .evicted: round.isEvicted = true
-        case .tombstone, .expired, .absent:
+        case .tombstone, .expired, .absent, .witness:
             reads.isIncomplete = true
             // Another node deleted the chunk before it received the pin. Removing the pin makes the
             // reader restart. The missing chunk is data loss only if the current root lists it.
@@ -703,6 +710,9 @@ package struct Proposer {
         let (round, key) = (queue.round, queue.key)
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
         let size = context.limits.chunkSize
+        invariant(
+            result.after?.isWitness != true || result.after == result.before, rule: "E6",
+            "a round writes a witness only to rewrite it unchanged")
         let split = result.after.flatMap { ChunkedWrite($0, of: key, under: ballot, size: size) }
         let root = Record(key, split?.value ?? result.after, ballot)
         round.droppedChunks = root.chunksDropped(from: result.before)
@@ -802,6 +812,23 @@ package struct Proposer {
                 context)
         }
         propose(queued, on: item.key, context, replica)
+    }
+
+    /// Replies to a command, unless it must wait on this node for the holder of its value.
+    mutating func finish(
+        _ queued: borrowing QueuedCommand, on key: GrepvineKey, _ response: Response,
+        _ context: NodeContext
+    ) {
+        if case .atomic(let reply, _) = response, reply.needsHolder, !queued.isForwarded {
+            return context.emit(.holderMissed(.command(copy queued), key))
+        }
+        sendReply(queued.requester, response, context)
+    }
+
+    package mutating func fail(
+        _ queued: QueuedCommand, with failure: GrepvineError, _ context: NodeContext
+    ) {
+        sendReply(queued.requester, .failure(failure), context)
     }
 
     mutating func sendReply(

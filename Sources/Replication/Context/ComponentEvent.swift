@@ -56,6 +56,8 @@ package enum ComponentEvent {
     indirect case mutate(Mutation, ClientWrite)
     /// Requests that an atomic command run on the proposer of its key.
     indirect case execute(QueuedCommand, GrepvineKey)
+    /// A command or transaction needs a value whose holder cannot be reached.
+    indirect case holderMissed(HolderWaits.Work, GrepvineKey)
     /// An atomic command requested by another component has finished.
     indirect case commandFinished(QueuedCommand.Requester, Response)
     /// A read requested by another component has finished.
@@ -78,7 +80,7 @@ package enum ComponentEvent {
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
     indirect case rewritten(version: GrepvineVersion, original: GrepvineVersion)
-    /// Requests one run of a blocking command as a transaction.
+    /// Requests one run of a blocking command, or of a transaction that has waited for a holder.
     indirect case attempt(Transaction, RequestID)
     /// One run of a blocking command has ended.
     indirect case attemptFinished(RequestID, Response)
@@ -109,6 +111,8 @@ package struct QuorumReadRequest {
     var localCopy: (version: GrepvineVersion, queue: CommandQueue)?
     /// Whether the proposer has had a conflict. A batched prepare cannot wait for its turn.
     var isRetry = false
+    /// The result that serves the reader in place of a large value.
+    var projection: Projection?
 }
 
 /// The replication of one record of an atomic command or transaction to all owners (Paxos phase 2).

@@ -635,7 +635,7 @@ extension NodeContext {
             .unavailable, "the connection was closed; nothing was executed")
         for waiter in budget.releaseAll(of: session) {
             switch waiter.continuation {
-            case .request(_, let id, _, _), .transaction(_, let id):
+            case .request(_, let id, _, _, _), .transaction(_, let id):
                 reply(.failure(failure), to: id)
             case .effect, .event: break
             }

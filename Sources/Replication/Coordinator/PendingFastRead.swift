@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// State of a client's read on the fast path (docs/design/replication.md).
@@ -23,8 +24,11 @@ struct PendingFastRead {
     var record: SlotArray<[UInt8]>.Index?
     /// The index in `ReadPath.quorumReads`, if the read is not a client's GET.
     var quorumRead: SlotArray<QuorumReadRequest>.Index?
-    /// The index in `ReadPath.projections`, if the general path could have a replica evaluate it.
-    var projection: SlotArray<AtomicCommand>.Index?
+    /// The index in `ReadPath.commands`, if the client wants the reply to a command.
+    var command: SlotArray<AtomicCommand>.Index?
+    /// The part of a string that the command needs.
+    var access = StringAccess.value
+    var mode = ReadMode.value
     /// The size of the prepare that is stored after the key; 0 if the read has no ballot.
     let prepareSize: UInt8
     /// Whether the local replica was read when the read began, instead of when it ends.

@@ -5,11 +5,9 @@ import GrepvineTransport
 package struct PendingRead {
     /// The reason for a read, which determines how its outcome is handled.
     package enum Purpose {
-        /// A client's GET, and any identical GETs pipelined directly after it, which share the
-        /// reply.
-        case get(RequestID, [RequestID])
+        case get(ClientRead)
         /// The read of a client that caches the result.
-        case trackedGet(RequestID)
+        case trackedGet(ClientRead)
         /// The read of a changed value for a stream of changes.
         case feed(UInt64)
         /// A delete that is a plain write. The read only tells whether the key had a value.
@@ -61,8 +59,10 @@ package struct PendingRead {
     /// Size in bytes of the values received so far, plus an estimate for a value that is expected
     /// from another node.
     var bytes = 0
-    /// The command that the replica evaluates in place of sending a large value.
-    var projection: AtomicCommand?
+    /// The result that a replica may return in place of a large value.
+    var projection: Projection?
+    /// Whether the read has found only a witness, and starts again when its timer fires (rule E6).
+    var isWaitingForHolder = false
 }
 
 extension PendingRead {
@@ -84,6 +84,14 @@ extension PendingRead.Purpose {
         }
     }
 
+    /// The requests of a client that the read answers, if any.
+    var client: ClientRead? {
+        switch self {
+        case .get(let client), .trackedGet(let client): client
+        default: nil
+        }
+    }
+
     /// The one replica that the read asks, if it is not free to choose.
     var owner: NodeID? { if case .deltaBase(_, let owner) = self { owner } else { nil } }
 
@@ -94,6 +102,11 @@ extension PendingRead.Purpose {
 }
 
 extension PendingRead {
+    /// Whether the reader needs more than a witness, and there is time for another attempt.
+    func canWaitForHolder(_ context: NodeContext) -> Bool {
+        purpose.client?.waitsForHolder == true && context.canWaitForHolder(until: deadline)
+    }
+
     /// Whether the read has timed out. A read for the change feed outlasts its deadline while a
     /// reply is in transit, because the feed cannot continue without the value (rule A4).
     func isOverdue(_ context: NodeContext) -> Bool {

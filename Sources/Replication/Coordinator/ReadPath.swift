@@ -15,8 +15,8 @@ package struct ReadPath: ~Copyable {
     private var bufferedRecords = SlotArray<[UInt8]>()
     /// The fast-path reads of Paxos rounds and transactions.
     private var quorumReads = SlotArray<QuorumReadRequest>()
-    /// The commands for which fast-path reads fetch a value from another node.
-    private var projections = SlotArray<AtomicCommand>()
+    /// The commands, other than GET, for which fast-path reads fetch a value.
+    private var commands = SlotArray<AtomicCommand>()
     /// The general-path reads in flight, by ID.
     package var generalPath: [UInt64: PendingRead] = [:]
     /// Total size in bytes of the values that general-path reads hold or expect.
@@ -41,11 +41,11 @@ package struct ReadPath: ~Copyable {
         generalPath.releaseSpareCapacity()
     }
 
-    /// - Parameter projection: A command whose reply serves the reader as well as the value.
+    /// - Parameter projection: A result that serves the reader as well as the value.
     package mutating func read(
         _ key: GrepvineKey, level: GrepvineConsistency, atLeast: GrepvineVersion? = nil,
         ballot: GrepvineVersion? = nil,
-        projection: AtomicCommand? = nil, purpose: PendingRead.Purpose, deadline: Instant,
+        projection: Projection? = nil, purpose: PendingRead.Purpose, deadline: Instant,
         _ context: NodeContext,
         _ replica: LocalReplica
     ) {
@@ -53,8 +53,10 @@ package struct ReadPath: ~Copyable {
         var owners =
             purpose.owner.map { [$0] }
             ?? context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
+        let access = projection?.stringAccess ?? .value
         let source = key.bytes.withUnsafeBytes {
-            replica.valueSource($0, replica.store.hash(of: $0, partition: partition), context)
+            let hash = replica.store.hash(of: $0, partition: partition)
+            return replica.valueSource($0, hash, for: access, context)
         }
         if case .holder = source, let peer = context.holderPeer(of: partition),
             let index = owners.firstIndex(of: context.peers.all[peer].id)
@@ -88,10 +90,9 @@ package struct ReadPath: ~Copyable {
             requests.count(where: \.wantsValue) == 1, rule: "R1",
             "a read starts with the requests \(requests)")
         if !owners.contains(context.id) || source.knownLength != nil {
-            let isUsable = projection?.size ?? .max <= ProjectedReadMessage.maxCommandSize
             read.bytes = source.knownLength ?? valueSizeEstimate
-            read.projection = isUsable ? projection : nil
         }
+        if projection?.isWorthSending == true { read.projection = projection }
         bytesHeld += read.bytes
         generalPath[id] = read
         context.timers.add(.read(id: id), due: context.now.instant + context.timeouts.retry)
@@ -138,24 +139,13 @@ package struct ReadPath: ~Copyable {
         var unreachable: [NodeID] = []
         for request in requests {
             generalPath[id]?.outstanding.append(request)
-            if let limit = request.evictionLimit {
-                if context.configuration.plantedBugs.contains(.unrecordedLosses) {
-                    return proceed(id, .finish(.evicted(.upperBound(limit))), context, replica)
-                }
-                let lost = LostValueMessage(key: key, limit: limit)
-                if request.owner == context.id {
-                    replica.evict(lost, context)
-                } else {
-                    _ = context.send(lost, id, to: request.owner)
-                }
-            }
             guard request.owner != context.id else {
                 localRequest = request
                 continue
             }
             let isSent: Bool
-            if request.wantsValue, let command = generalPath[id]?.projection {
-                let message = ProjectedReadMessage(command, on: key)
+            if request.wantsValue, promise == nil, let projection = generalPath[id]?.projection {
+                let message = ProjectedReadMessage(projection, of: key)
                 isSent = context.send(message, id, to: request.owner, deadline: deadline)
             } else if var promise {
                 promise.wantsValue = request.wantsValue
@@ -175,7 +165,8 @@ package struct ReadPath: ~Copyable {
         skipSilentHolder(of: id, context, replica)
     }
 
-    /// Stops waiting for a silent owner if the read lacks only its value, and can miss instead.
+    /// Stops waiting for a silent owner if the read lacks only its value. The read then returns the
+    /// witness, from which nothing irreversible follows (rule E6).
     private mutating func skipSilentHolder(
         of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -223,8 +214,11 @@ package struct ReadPath: ~Copyable {
         if !reply.isRecovering {
             replica.checkCountingReply(to: generalPath[id]?.promise, replica.store.hash(of: key))
         }
-        if wantsValue, reply.state != .absent, reply.state != .evicted {
-            reply.record = replica.loadRecord(key, partition, context)
+        let projection = wantsValue ? generalPath[id]?.projection : nil
+        let isProjected =
+            projection.map { replica.project($0, ofString: key, into: &reply, context) } ?? false
+        if !isProjected, reply.isStoredRecord, wantsValue || reply.state == .witness {
+            reply.record = replica.loadRecordOrWitness(key, context)
         }
         handleReadReply(reply, of: id, from: context.id, context, replica)
     }
@@ -303,7 +297,7 @@ package struct ReadPath: ~Copyable {
         case .wait: skipSilentHolder(of: id, context, replica)
         case .send(let requests): sendRequests(requests, for: id, context, replica)
         // A projection cannot repair a replica, so the read starts again without it.
-        case .readRepair(let reply, _) where reply.record?.isProjected == true:
+        case .readRepair(let reply, _) where reply.isProjected:
             restart(remove(id), context, replica)
         // The read's reply waits for the repair of the stale members of its quorum.
         case .readRepair(let reply, let owners):
@@ -316,6 +310,9 @@ package struct ReadPath: ~Copyable {
             if !read.waitsForPromises, let step = generalPath[id]?.coordinator.abortOnConflict() {
                 proceed(id, step, context, replica)
             }
+        case .finish(.witness) where generalPath[id]?.canWaitForHolder(context) == true:
+            generalPath[id]?.isWaitingForHolder = true
+            generalPath[id]?.outstanding = []
         case .finish(let outcome):
             let read = remove(id)
             // A read under a ballot needs no background repair, because its command is about to
@@ -342,6 +339,7 @@ package struct ReadPath: ~Copyable {
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let read = generalPath[id] else { return }
+        if read.isWaitingForHolder { return restart(remove(id), context, replica) }
         if read.isOverdue(context) {
             if let step = generalPath[id]?.coordinator.timeOut() {
                 proceed(id, step, context, replica)
@@ -384,6 +382,12 @@ package struct ReadPath: ~Copyable {
         _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        if case .witness(let record) = outcome, read.projection == nil,
+            context.configuration.plantedBugs.contains(.silenceAsLoss)
+        {
+            let lost = ReadCoordinator.Outcome.evicted(.upperBound(record.version.clock))
+            return finish(read, with: lost, context, replica)
+        }
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
             // The read has already waited, for a lock or for anti-entropy.
@@ -392,49 +396,34 @@ package struct ReadPath: ~Copyable {
             }
             failure = .failure(context.failure(for: quorumFailure))
         }
-        let hasValue = if case .value = outcome { true } else { false }
         switch read.purpose {
         case .transaction(_, _, let bound?)
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.emit(.readFinished(read.key, read.purpose, removed))
-        // A feed never returns to a key, so its miss must be final (rule E4).
-        case .feed
-        where !hasValue && failure == nil && read.coordinator.level == .one
-            && read.coordinator.newestWitness != nil:
-            return self.read(
-                read.key, level: .quorum, atLeast: read.coordinator.atLeast, purpose: read.purpose,
-                deadline: read.deadline, context, replica)
         // An owner reports the eviction of an old version as absence.
         case .deltaBase where outcome == .absent, .feed where outcome == .absent:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.emit(.readFinished(read.key, read.purpose, removed))
-        case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict,
-            .trackedGet, .feed:
+        case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed:
             return context.emit(.readFinished(read.key, read.purpose, outcome))
-        case .get(let request, let others):
-            let isStale = read.coordinator.mayBeStale
-            if context.countsReads(of: request.session) {
-                replica.countRead(of: read.key, outcome, context)
-            }
-            if case .value(let record) = outcome, let response = record.projected?.response {
-                context.metrics.reads.hits += 1
-                return context.reply(response, to: request)
-            }
-            for request in [request] + others {
-                context.reply(
-                    failure
-                        ?? .entry(
-                            context.entry(from: outcome, of: read.key, mayBeStale: isStale, replica)
-                        ),
-                    to: request)
+        case .trackedGet(let client):
+            context.emit(.readFinished(read.key, read.purpose, outcome))
+            // The tracker answers any other read, because the client may cache it.
+            guard case .witness = outcome else { return }
+            reply(to: client, with: outcome, of: read, context, replica)
+        case .get(let client):
+            if let failure {
+                for reader in client.readers { context.reply(failure, to: reader.id) }
+            } else {
+                reply(to: client, with: outcome, of: read, context, replica)
             }
         case .watch(let request, let earlier):
             let bound = max(earlier, read.coordinator.lowestStablePoint)
             context.reply(
                 failure ?? .atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: request)
         case .delete(var client):
-            client.existed = hasValue
+            client.existed = outcome.liveRecord != nil
             if let failure {
                 context.reply(failure, to: client.request)
             } else {
@@ -443,6 +432,19 @@ package struct ReadPath: ~Copyable {
             }
         }
         if failure != nil { context.metrics.readFailures += 1 }
+    }
+
+    private func reply(
+        to client: ClientRead, with outcome: ReadCoordinator.Outcome, of read: PendingRead,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard case .witness = outcome, client.waitsForHolder else {
+            let isStale = read.coordinator.mayBeStale
+            return client.reply(with: outcome, of: read.key, mayBeStale: isStale, context, replica)
+        }
+        context.metrics.readFailures += 1
+        let failure = context.holderUnavailable(of: read.key)
+        for reader in client.readers { context.reply(.failure(failure), to: reader.id) }
     }
 
     /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
@@ -544,7 +546,8 @@ extension ReadPath {
         let level = request.purpose.level
         read(
             request.key, level: level, atLeast: request.atLeast, ballot: request.ballot,
-            projection: level == .localQuorum ? AtomicCommand("exists") : nil,
+            projection: level == .localQuorum
+                ? .reply(AtomicCommand("exists")) : request.projection,
             purpose: request.purpose, deadline: request.deadline, context, replica)
     }
 
@@ -584,7 +587,9 @@ extension ReadPath {
         case .transaction(_, _, removalBound: nil):
             context.isOwner(of: hash.partition) && replica.store.witness(of: key, hash) == nil
                 && (!replica.store.hasLargeRecords
-                    || replica.store.find(key, hash)?.valueLength ?? 0 <= Self.maxFastPathValueSize)
+                    || replica.store.find(key, hash)?.valueLength ?? 0
+                        <= (request.projection == nil
+                            ? Self.maxFastPathValueSize : Projection.maxPlainSize))
         default: false
         }
     }
@@ -626,11 +631,13 @@ enum ValueSource {
 extension LocalReplica {
     /// A node that is not an owner concludes from its own witnesses that the cache is full.
     @inline(__always)
-    func valueSource(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext)
-        -> ValueSource
-    {
+    func valueSource(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, for access: StringAccess = .value,
+        _ context: NodeContext
+    ) -> ValueSource {
         guard store.hasWitnesses else { return .nearest }
         guard context.isOwner(of: hash.partition) else { return .holder(length: nil) }
+        guard access != .header else { return .nearest }
         return store.witness(of: key, hash).map { .holder(length: $0.valueLength) } ?? .nearest
     }
 
@@ -698,7 +705,7 @@ extension ReadPath {
         guard let (reply, owners) = read.coordinator.backgroundRepairs,
             let record = reply.record(of: read.key)
         else { return }
-        guard !record.isProjected else { return context.markDirty(read.partition) }
+        guard !reply.isProjected else { return context.markDirty(read.partition) }
         for owner in owners { repair(owner, with: record, for: nil, context) }
     }
 
@@ -809,7 +816,7 @@ extension ReadPath {
     ) {
         let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
         read(
-            key, level: .quorum, purpose: .watch(id, earlier: earlier),
+            key, level: .quorum, projection: .header, purpose: .watch(id, earlier: earlier),
             deadline: context.operationDeadline, context, replica)
     }
 }
@@ -820,7 +827,7 @@ extension ReadCoordinator.Outcome {
     /// - Parameter removalBound: A timestamp below those of all later writes, which stands in for
     ///   the version of a key without a record.
     func watchedVersion(removalBound: HybridTimestamp) -> GrepvineVersion {
-        if case .value(let record) = self { return record.version }
+        if let liveRecord { return liveRecord.version }
         let last = version ?? .upperBound(max(removalBound, storedVersion.clock))
         return last.watched(hasValue: false)
     }
@@ -832,45 +839,56 @@ extension ReadCoordinator.Outcome {
 extension ReadPath {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
     /// take the general path.
+    ///
+    /// - Parameter command: The command whose reply the client wants, unless that is the value.
     package mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
         _ id: RequestID,
-        projection: AtomicCommand? = nil, _ context: NodeContext, _ replica: LocalReplica
+        as command: AtomicCommand? = nil, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        // While remote values are small, batching saves more than a projection.
-        guard GrepvineKey.isReadable(key),
-            projection == nil || valueSizeEstimate <= Self.minEstimate
-        else {
-            return false
-        }
+        guard GrepvineKey.isReadable(key) else { return false }
+        let access = command?.stringAccess ?? .value
+        let source = replica.valueSource(key, hash, for: access, context)
+        guard !needsProjection(command, of: hash, from: source, context) else { return false }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
         let level = level ?? context.configuration.readConsistency
         let end = context.operationDeadline
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
-        let source = replica.valueSource(key, hash, context)
         guard begin(key, hash, level, id, from: source, until: end, usesFastReply: true, context)
         else {
-            return Self.replyLocally(key, hash, level, to: id, context, replica)
+            return Self.replyLocally(key, hash, level, to: id, as: command, context, replica)
         }
-        if let projection {
-            fastPath[fastPath.indices.upperBound - 1].projection = projections.insert(projection)
-        }
+        attach(command, access)
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
         return true
     }
 
+    /// Whether another node should evaluate a command, which only the general path can ask for.
+    /// While remote values are small, batching saves more than a projection.
+    @inline(__always)
+    private func needsProjection(
+        _ command: AtomicCommand?, of hash: KeyHash, from source: ValueSource,
+        _ context: NodeContext
+    ) -> Bool {
+        guard let command else { return false }
+        let remoteSize =
+            source.knownLength ?? (context.isOwner(of: hash.partition) ? 0 : valueSizeEstimate)
+        return remoteSize > Self.minEstimate && Projection(command) != nil
+    }
+
     /// Replies to a Redis read for which the local replica is enough. Returns false if it is not.
     private static func replyLocally(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
-        to id: RequestID, _ context: NodeContext, _ replica: LocalReplica
+        to id: RequestID, as command: AtomicCommand?, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard context.limits.allowsFastPath else { return false }
         var found: RecordView?
         switch replica.readLocally(
-            key, hash.partition, hash, level: level,
-            isCounted: context.countsReads(of: id.session), context)
+            key, hash.partition, hash, level: level, access: command?.stringAccess ?? .value,
+            isCounted: context.countsReads(of: id.session) && command?.touchesKey != false, context)
         {
         case .needsCoordinator: return false
         case .absent: break
@@ -879,22 +897,39 @@ extension ReadPath {
         // The reply releases the key, unless the read goes on to fetch chunks.
         context.replies.order.markBusy(id.keyOrderTicket)
         let isStale = !context.isUnreplicated(hash.partition)
-        reply(with: found, mayBeStale: isStale, to: id, usesFastReply: true, context)
+        reply(with: found, mayBeStale: isStale, to: id, as: command, usesFastReply: true, context)
         return true
     }
 
     /// Starts a decoded read request on the fast path. Returns false if it must take the general
     /// path.
     package mutating func begin(
-        _ key: GrepvineKey, _ level: GrepvineConsistency, _ id: RequestID, until end: Instant,
-        _ context: NodeContext, _ replica: LocalReplica
+        _ key: GrepvineKey, _ level: GrepvineConsistency, _ id: RequestID,
+        as command: AtomicCommand?, mode: ReadMode, until end: Instant, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
-        key.bytes.withUnsafeBytes { bytes in
+        guard mode != .header else { return false }
+        return key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
-            return begin(
-                bytes, hash, level, id, from: replica.valueSource(bytes, hash, context), until: end,
-                usesFastReply: false, context)
+            let access = command?.stringAccess ?? .value
+            let source = replica.valueSource(bytes, hash, for: access, context)
+            guard !needsProjection(command, of: hash, from: source, context),
+                begin(
+                    bytes, hash, level, id, from: source, until: end, usesFastReply: false, context)
+            else { return false }
+            attach(command, access)
+            fastPath[fastPath.indices.upperBound - 1].mode = mode
+            return true
         }
+    }
+
+    /// Gives the read that has just begun the command whose reply its client wants.
+    @inline(__always)
+    private mutating func attach(_ command: AtomicCommand?, _ access: StringAccess) {
+        guard let command else { return }
+        let index = fastPath.indices.upperBound - 1
+        fastPath[index].command = commands.insert(command)
+        fastPath[index].access = access
     }
 
     /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
@@ -1128,23 +1163,28 @@ extension ReadPath {
         var found = found
         if read.isLocalOwner {
             let key = key(of: index)
-            let record = replica.load(key, read.hash, context)
+            let record = replica.load(key, read.hash, for: read.access, context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
             guard let reply, read.agrees(with: reply.version),
                 !replica.promises.isLocked(read.hash),
-                reply.state != .witness || found != nil
+                reply.state != .witness || found != nil || read.access == .header
             else {
                 return fallBack(index, context, replica)
             }
-            if reply.state != .witness { found = reply.state == .value ? record : nil }
+            switch reply.state {
+            case .value: found = record
+            case .witness: found = found ?? record
+            default: found = nil
+            }
         }
         costlyInvariant(
             found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
             "a read returns a value whose version the other owners have not confirmed")
-        if found != nil, context.countsReads(of: read.request.session) {
+        let command = read.command.map { commands.take($0) }
+        if found != nil, context.countsReads(of: read.request.session), command?.touchesKey != false
+        {
             replica.countRead(of: key(of: index), read.hash, context)
         }
-        if let projection = read.projection { _ = projections.take(projection) }
         fastPath.finish(at: index)
         if found == nil {
             replica.countMiss(read.hash, context)
@@ -1153,15 +1193,17 @@ extension ReadPath {
         }
         Self.reply(
             with: found, mayBeStale: !read.isLocalOwner && read.level == .one, to: read.request,
-            usesFastReply: read.usesFastReply, context)
+            as: command, usesFastReply: read.usesFastReply, context)
     }
 
     @inline(__always)
     private static func reply(
-        with found: RecordView?, mayBeStale: Bool, to id: RequestID, usesFastReply: Bool,
-        _ context: NodeContext
+        with found: RecordView?, mayBeStale: Bool, to id: RequestID, as command: AtomicCommand?,
+        usesFastReply: Bool, _ context: NodeContext
     ) {
-        if usesFastReply, let found, !found.contentType.isChunked,
+        if let command, let reply = found?.reply(to: command, context) {
+            context.reply(.atomic(reply, .zero), to: id)
+        } else if usesFastReply, let found, !found.contentType.isChunked,
             found.valueLength <= maxFastPathValueSize
         {
             context.replies.add(found, to: id)
@@ -1188,10 +1230,11 @@ extension ReadPath {
         let (request, deadline) = (fastPath[index].request, fastPath[index].deadline)
         let level = fastPath[index].level
         let key = GrepvineKey(Array(key(of: index)))
-        let projection = fastPath[index].projection.flatMap { projections.take($0) }
+        let command = fastPath[index].command.map { commands.take($0) }
+        let client = ClientRead([.init(request, as: command)], mode: fastPath[index].mode)
         fastPath.finish(at: index)
         read(
-            key, level: level, projection: projection, purpose: .get(request, []),
+            key, level: level, projection: client.projection, purpose: .get(client),
             deadline: deadline, context, replica)
     }
 

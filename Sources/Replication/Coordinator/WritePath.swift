@@ -414,7 +414,7 @@ extension WritePath {
         // write's version here.
         let current: Record? =
             switch outcome {
-            case .value(let record): record
+            case .value(let record), .witness(let record): record
             case .tombstone(let version): .tombstone(write.key, version)
             default: nil
             }
@@ -584,7 +584,7 @@ extension WritePath {
     private mutating func begin(
         _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        guard request.level == .quorum, request.reservedOn.isEmpty,
+        guard request.level == .quorum, request.reservedOn.isEmpty, !request.record.isWitness,
             request.replies.count <= Self.maxFastPathValueSize
         else { return false }
         let end = context.operationDeadline

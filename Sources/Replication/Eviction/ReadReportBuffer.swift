@@ -1,5 +1,5 @@
 import GrepvineDataTypes
-package import GrepvineDistCore
+import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
@@ -111,21 +111,18 @@ extension LocalReplica {
         witnessRole.recordPopular(key)
     }
 
-    /// Counts a client's read if it has found a value. A collection's root stands for its chunks.
-    package func countRead(
-        of key: GrepvineKey, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext
-    ) {
-        guard context.evicts, case .value = outcome, !InternalKey.contains(key.bytes) else {
-            return
-        }
+    /// Counts a client's read that has found a value. A collection's root stands for its chunks.
+    func countRead(of key: GrepvineKey, _ context: NodeContext) {
+        guard context.evicts, !InternalKey.contains(key.bytes) else { return }
         key.bytes.withUnsafeBytes { countRead(of: $0, store.hash(of: key), context) }
     }
 
     /// Counts a client's atomic command on an existing value, unless it is a plain write or delete.
-    /// The pages of a collection follow a read of its root, which has been counted.
+    /// The pages of a collection follow a read of its root, which has been counted. A script is
+    /// counted when it has run, because only then are its commands known.
     func countRead(of key: GrepvineKey, by queued: QueuedCommand, _ context: NodeContext) {
         guard context.evicts, queued.command.mutation == nil, !queued.command.isNoOp,
-            !queued.command.isCollectionRead
+            !queued.command.isCollectionRead, !queued.command.isScript, queued.command.touchesKey
         else { return }
         switch queued.requester {
         case .client, .clients, .peer: break

@@ -4,8 +4,8 @@ import GrepvineStorage
 /// Replaces this node's witnesses by their values: those that have become popular, and all in the
 /// partitions that it is to hold (docs/design/witnesses.md).
 ///
-/// It asks the other owners in turn, with one request in flight to each. A value that none of them
-/// has is evicted. After any failure the witness stays, and is found again.
+/// It asks the other owners in turn, with one request in flight to each. The holder evicts a
+/// value that none of them has (rule E6). After any failure the witness stays, and is found again.
 package struct ValueRestorer {
     /// A witness whose value is being sought.
     private struct Search {
@@ -134,7 +134,7 @@ package struct ValueRestorer {
             search.hasSkippedOwner = true
         }
         soughtKeys.remove(search.key)
-        if search.hasSkippedOwner {
+        if search.hasSkippedOwner || !context.isHolder(of: Partition(of: search.key)) {
             // The next pass would find the same witnesses, and the other owners still without them.
             nextPassAt = context.now.instant + context.timeouts.operation
         } else if search.epoch == context.epoch {

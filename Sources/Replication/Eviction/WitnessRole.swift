@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 import GrepvineStorage
 
 /// The choice of the partitions in which this node holds all values, and of those in which it may
@@ -10,18 +10,21 @@ struct WitnessRole {
     private var lastWitnessed: [Partition: Instant] = [:]
     /// The partitions that this node holds, in which the other owners may demote values.
     private(set) var held = PartitionSet()
+    /// The holders of the partitions in which this node may demote values.
+    private(set) var holders: [NodeID] = []
     /// The keys of witnesses that have become popular, and wait for the `ValueRestorer`.
     private var popular: Set<GrepvineKey> = []
 
     private static let maxPopularKeys = 1024
 
-    /// Updates `held`, and returns the partitions whose holders have reported that they hold them.
+    /// Updates `held` and `holders`, and returns the partitions that the latter report to hold.
     ///
     /// - Parameter isCurrent: Whether this replica is in sync, and has caught up after any outage.
     mutating func update(
         isCurrent: Bool, _ store: borrowing RecordStore, _ context: NodeContext
     ) -> PartitionSet {
         var demotable = PartitionSet()
+        holders = []
         guard context.usesWitnesses else {
             (held, lastWitnessed) = (PartitionSet(), [:])
             return demotable
@@ -39,10 +42,11 @@ struct WitnessRole {
         lastWitnessed = lastWitnessed.filter { now - $0.value < context.timeouts.operation }
         for partition in lastWitnessed.keys { held.remove(partition) }
         for (index, peer) in context.peers.all.enumerated()
-        where peer.isReportCurrent && !context.peers.isLagging(at: index) {
+        where peer.isReportCurrent && !context.peers.isLagging(at: index) && !peer.health.isSilent {
             var reported = peer.report?.heldPartitions ?? PartitionSet()
             reported.formIntersection(partitions(assignedTo: peer.id, context))
             demotable.formUnion(reported)
+            if !reported.isEmpty { holders.append(peer.id) }
         }
         return demotable
     }
@@ -76,21 +80,12 @@ extension NodeContext {
         limits.usesWitnesses && routes.maxOwnerCount > 1 && areMembersDisposable
     }
 
+    /// Whether the topology makes this node the holder of a partition.
+    func isHolder(of partition: Partition) -> Bool { topology?.holder(of: partition) == id }
+
     /// Whether every owner needs every value. Unlike `!usesWitnesses`, this is false while gossip
     /// has yet to describe a member.
     var keepsAllCopies: Bool {
         !limits.usesWitnesses || limits.eviction != .s3fifo || knowsMemberWithDisk
     }
-}
-
-/// Tells an owner that a read has found only witnesses of a value, which is thereby evicted. The
-/// sender need not be an owner. There is no reply; the sender reads the key again (rule E4).
-package struct LostValueMessage: DecodablePeerMessage, WireStruct, Equatable {
-    package static let kind = PeerMessageKind.lostValue
-    package static let layout = WireLayout(Self.init, \.key, \.limit)
-    package static let isExtensible = false
-
-    var key: GrepvineKey
-    /// The timestamp up to which the key's versions are evicted.
-    var limit: HybridTimestamp
 }

@@ -54,11 +54,12 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case readReport = 126
     /// Asks an owner to evict for the sender.
     case roomRequest = 127
-    /// Evicts a value of which a read has found only witnesses.
-    case lostValue = 130
     /// Requests the values of the sender's witnesses.
     case valueRequest = 131
     case valueReply = 132
+    /// Asks a holder for a sign of life, before the sender demotes its latest values.
+    case holderProbe = 133
+    case holderProbeReply = 134
     /// Notifies an owner that it may have missed writes.
     case behind = 66
     /// Requests a member's wall-clock time and cluster time, and an extension of the

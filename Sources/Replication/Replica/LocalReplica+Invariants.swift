@@ -62,7 +62,8 @@ extension LocalReplica {
         write.record.withUnsafeBytes { bytes in
             let sent = RecordView(start: bytes.baseAddress!)
             // Read repair can send the tombstone of a value that has not been swept here yet.
-            guard !sent.isTombstone, let stored = store.find(sent.key, store.hash(of: sent)),
+            guard !sent.isTombstone, !sent.isWitness,
+                let stored = store.find(sent.key, store.hash(of: sent)),
                 stored.version == sent.version, !stored.isTombstone, !stored.isStub,
                 !stored.isCompressed, !stored.isWitness
             else { return }

@@ -12,7 +12,7 @@ extension LocalReplica {
         _ context: NodeContext
     ) -> WriteCoordinator.Reply? {
         guard let (message, bytes) = WriteMessage.decode(body),
-            let record = RecordView.validated(bytes, checkingCRC: false)
+            let record = RecordView.validated(bytes, checkingCRC: false, isCopy: !isFromClient)
         else { return nil }
         if isFromClient, record.isReserved {
             return .refused(.badRequest)
@@ -58,7 +58,7 @@ extension LocalReplica {
         let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         var reply = readReply(key, record, partition, context)
         if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
-        guard wantsValue, let record, reply.isStoredRecord, !record.isWitness else {
+        guard wantsValue || reply.state == .witness, let record, reply.isStoredRecord else {
             return (ReadReplyMessage(reply).encoded(), reply)
         }
         return (ReadReplyMessage.encoded(reply, with: record.encoded), reply)
@@ -114,10 +114,10 @@ extension LocalReplica {
         let state: ReplicaReadReply.State =
             if record.isTombstone {
                 .tombstone
-            } else if record.isWitness {
-                .witness
+            } else if record.isExpired(at: context.now.wall) {
+                .expired
             } else {
-                record.isExpired(at: context.now.wall) ? .expired : .value
+                record.isWitness ? .witness : .value
             }
         return ReplicaReadReply(version: record.version, state: state, isRecovering: isRecovering)
     }
@@ -165,6 +165,11 @@ extension LocalReplica {
             load(bytes, store.hash(of: bytes, partition: partition), context)
                 .flatMap { $0.isWitness ? nil : $0.record }
         }
+    }
+
+    /// Like `loadRecord`, but also returns a witness.
+    func loadRecordOrWitness(_ key: GrepvineKey, _ context: NodeContext) -> Record? {
+        key.bytes.withUnsafeBytes { load($0, store.hash(of: key), context)?.record }
     }
 
     /// Appends the key's version or record to a batched reply and returns its state. Returns nil
@@ -220,9 +225,12 @@ extension LocalReplica {
 
     /// Reads a key if the consistency level needs no other owner. The returned record is valid
     /// until the next read or mutation of the store.
+    ///
+    /// - Parameter access: For `header`, a large string may be compressed or a witness.
     package func readLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        level: GrepvineConsistency?, isCounted: Bool, _ context: NodeContext
+        level: GrepvineConsistency?, access: StringAccess = .value, isCounted: Bool,
+        _ context: NodeContext
     ) -> LocalRead {
         let level = level ?? context.configuration.readConsistency
         guard GrepvineKey.isReadable(key), canReadLocally(partition, level, context)
@@ -231,14 +239,16 @@ extension LocalReplica {
             level == .one || context.topology?.ownerIndexes(of: partition).count == 1, rule: "R2",
             "one of several owners of \(partition) answers a read alone")
         if promises.isLocked(hash), level != .one { return .needsCoordinator }
-        guard let record = load(key, hash, context), record.isLive(at: context.now.wall) else {
+        guard let record = load(key, hash, for: access, context),
+            record.isLive(at: context.now.wall)
+        else {
             // `load` may have found a corrupt record and started recovery, so check again.
             guard canReadLocally(partition, level, context) else { return .needsCoordinator }
             context.countRequest(for: key)
             countMiss(hash, context)
             return .absent
         }
-        guard !record.isWitness else { return .needsCoordinator }
+        guard !record.isWitness || access == .header else { return .needsCoordinator }
         context.countRequest(for: key)
         context.metrics.reads.hits += 1
         if isCounted { countRead(of: key, hash, context) }

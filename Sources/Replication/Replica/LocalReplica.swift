@@ -484,20 +484,13 @@ extension LocalReplica {
         _ = store.evictRecord(of: key, hash, upTo: version)
     }
 
-    /// Evicts a value of which a read has found only witnesses (rule E4).
-    package func evict(_ lost: LostValueMessage, _ context: NodeContext) {
-        let hash = store.hash(of: lost.key)
-        guard context.isOwner(of: hash.partition),
-            context.clock.observe(lost.limit, at: context.now.wall)
-        else { return }
-        let wasStored = lost.key.bytes.withUnsafeBytes {
-            store.evictRecord(of: $0, hash, upTo: .upperBound(lost.limit), isLost: true)
-        }
-        if wasStored { context.metrics.lostValues += 1 }
-    }
+    func allowDemotion(upTo mark: DemotionMark) { store.allowDemotion(upTo: mark) }
 
     /// Evicts a witness whose value no owner has, and notifies the other owners.
     func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion, _ context: NodeContext) {
+        invariant(
+            context.isHolder(of: Partition(of: key)), rule: "E6",
+            "only the holder evicts a witness for lack of its value")
         if store.evictWitness(key, version) { context.metrics.lostValues += 1 }
     }
 
@@ -656,7 +649,7 @@ extension LocalReplica {
             Self.corruptValue(&record)
         }
         return record.withUnsafeBytes { bytes in
-            guard let view = RecordView.validated(bytes, checkingCRC: false) else {
+            guard let view = RecordView.validated(bytes, checkingCRC: false, isCopy: true) else {
                 return .refused(.badRequest)
             }
             // Apply the same clock skew check as the other owners do (rule V3).

@@ -133,11 +133,15 @@ package struct PerKeySequencer {
 
     /// Dequeues the requests at the front of the queue that are identical to `request`, so that
     /// they can share its reply.
-    package mutating func takeIdentical(_ queueID: UInt64, to request: Request) -> [RequestID] {
+    package mutating func takeIdentical(_ queueID: UInt64, to request: Request)
+        -> [ClientRead.Reader]
+    {
         guard let index = queues.index(forKey: queueID) else { return [] }
-        var identical: [RequestID] = []
-        while let waiting = queues.values[index].waiting.first, waiting.request == request {
-            identical.append(waiting.id.withoutTicket)
+        var identical: [ClientRead.Reader] = []
+        while let waiting = queues.values[index].waiting.first, waiting.request == request,
+            waiting.command?.isBatch != true
+        {
+            identical.append(ClientRead.Reader(waiting.id.withoutTicket, as: waiting.command))
             queues.values[index].waiting.removeFirst()
         }
         return identical
@@ -173,6 +177,33 @@ package struct PerKeySequencer {
         }
     }
 
+    /// Returns the commands that `take` has dequeued to the front of their queue.
+    mutating func putBack(
+        _ commands: [(AtomicCommand, RequestID)], on key: GrepvineKey, _ queueID: UInt64,
+        deadline: Instant
+    ) {
+        let requests = commands.map { command, id in
+            var id = id
+            id.keyOrderTicket = queueID
+            return QueuedRequest(
+                request: .atomic(key, command), id: id, command: nil, deadline: deadline,
+                hasClientDeadline: false)
+        }
+        bytes += requests.reduce(0) { $0 + $1.request.valueBytes }
+        let later = queues[queueID]?.waiting ?? []
+        queues[queueID, default: RequestQueue()].waiting = requests[...] + later
+    }
+
+    /// Notes that the request in flight has waited in vain for the holder of its value. The requests
+    /// behind it get a new deadline, because they may not need the value.
+    mutating func recordHolderTimeout(_ queueID: UInt64, renewing deadline: Instant) {
+        guard var queue = queues.removeValue(forKey: queueID) else { return }
+        for index in queue.waiting.indices where !queue.waiting[index].hasClientDeadline {
+            queue.waiting[index].deadline = deadline
+        }
+        queues[queueID] = queue
+    }
+
     package static let maxBatchCount = 255
     private static let maxBatchBytes = 1 << 20
 
@@ -186,18 +217,18 @@ extension Request {
     /// The key by which this request is ordered; nil unless it reads or writes a single key.
     package var orderedKey: GrepvineKey? {
         switch self {
-        case .trackedGet(let key, _): key
-        case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+        case .trackedGet(let key, _, _): key
+        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
             .expire(let key, _, _), .atomic(let key, _):
             key
         default: nil
         }
     }
 
-    /// Whether this is a plain read, set or delete at QUORUM.
+    /// Whether this is a plain read that may miss, a set or a delete, and is at QUORUM.
     package func isAtQuorum(_ configuration: borrowing NodeConfiguration) -> Bool {
         switch self {
-        case .get(_, let level, _): level ?? configuration.readConsistency == .quorum
+        case .get(_, let level, _, .value): level ?? configuration.readConsistency == .quorum
         case .set(_, _, _, _, let level, _), .delete(_, let level, _):
             level ?? configuration.writeConsistency == .quorum
         default: false

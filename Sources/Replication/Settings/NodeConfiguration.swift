@@ -149,8 +149,8 @@ public struct NodeConfiguration: Sendable {
         case recoveringVotes
         /// A node does not tell the other owners which keys clients have read (violates E2).
         case unreportedReads
-        /// A read that finds only witnesses misses without evicting them (violates E4).
-        case unrecordedLosses
+        /// A read takes a value whose holder cannot be reached for evicted (violates E6).
+        case silenceAsLoss
         /// A move does not wait until the partition's holder has all values (violates E5).
         case abandonedValues
         /// An owner runs a search although it lacks a version that the client has seen (violates

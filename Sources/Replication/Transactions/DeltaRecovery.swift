@@ -25,8 +25,8 @@ struct DeltaRecovery {
     }
 
     mutating func receive(_ outcome: ReadCoordinator.Outcome, from owner: NodeID) -> Result {
+        if let found = outcome.liveRecord, found.version == target.version { return .write(found) }
         if case .value(let found) = outcome {
-            if found.version == target.version { return .write(found) }
             var rebuilt = target
             if let value = delta.applied(to: found) {
                 rebuilt.value = value
@@ -42,7 +42,7 @@ struct DeltaRecovery {
             case .failed: continue
             // The replica's copy of the base is damaged.
             case .value(let found) where found.version == delta.baseVersion: continue
-            case .value(let found): record = found
+            case .value(let found), .witness(let found): record = found
             case .tombstone(let version), .expired(let version):
                 record = .tombstone(target.key, version)
                 if version == delta.baseVersion { isBaseRemoved = true }

@@ -163,7 +163,7 @@ package struct PromiseResolver {
             recoveries[transaction]?.unwritten = part?.records[...] ?? []
             recoveries[transaction]?.hasFailed = part == nil
         case .failed: recoveries[transaction]?.hasFailed = true
-        case .absent, .tombstone, .expired, .evicted: break
+        case .absent, .tombstone, .expired, .evicted, .witness: break
         }
         continueRecovery(of: transaction, context, replica)
     }

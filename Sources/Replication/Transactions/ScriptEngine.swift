@@ -53,9 +53,10 @@ extension AtomicCommand {
         }
         _ = transaction.keep(reply)
         guard !transaction.isIncomplete, transaction.messages.isEmpty,
-            transaction.assumedKeys.isEmpty,
+            transaction.assumedKeys.isEmpty, transaction.missedKeys.isEmpty,
             transaction.meter.exceeded == nil
         else { return declined }
+        if value != nil, transaction.entries[0].isTouched { replica.countRead(of: key, context) }
         value = transaction.entries[0].value
         isDelete = transaction.entries[0].effects.contains(.deleted)
         return reply

@@ -96,6 +96,8 @@ struct TransactionAttempt: Sendable {
         if case .value(let record) = outcome {
             (size, isKept) = (record.value.count, !isBlind || record.contentType.isChunked)
             value = isKept ? StoredValue(record) : StoredValue([])
+        } else if case .witness(let record) = outcome {
+            value = StoredValue(record)
         }
         bytesRead += size
         guard !InternalKey.contains(key.bytes) else {
@@ -110,7 +112,9 @@ struct TransactionAttempt: Sendable {
         }
         (slots[index].value, slots[index].version) = (value, outcome.comparedVersion)
         if !isKept { slots[index].skippedSize = size }
+        // Without its base, a commit record could not be completed while the holder is away.
         if case .value(let record) = outcome, size >= context.limits.minDeltaSize,
+            !record.contentType.isString || context.keepsAllCopies,
             deltaBases < Self.maxDeltas,
             intents != nil, !isBlind, !context.isSoleOwner
         {
@@ -151,7 +155,7 @@ struct TransactionAttempt: Sendable {
 extension ReadCoordinator.Outcome {
     /// The version in the form that WATCH compares.
     var comparedVersion: GrepvineVersion {
-        if case .value(let record) = self { return record.version }
+        if let liveRecord { return liveRecord.version }
         return storedVersion.watched(hasValue: false)
     }
 }

@@ -218,12 +218,13 @@ package struct TransactionCoordinator {
         let (id, commit, deadline) = (
             run.id, run.attempt.intents?.commit, context.operationDeadline
         )
+        let projection: Projection? = run.readsOnlyHeaders(context) ? .header : nil
         let requests = keys.map { key in
             QuorumReadRequest(
                 key: key,
                 ballot: run.attempt.keys.position(of: key).flatMap { run.attempt.slots[$0].ballot },
                 purpose: .transaction(id, commit, removalBound: removalBound(key)), atLeast: .zero,
-                deadline: deadline, isRetry: run.history.conflicts > 0)
+                deadline: deadline, isRetry: run.history.conflicts > 0, projection: projection)
         }
         context.emit(.read(requests))
     }
@@ -343,6 +344,7 @@ package struct TransactionCoordinator {
         run.attempt.group.truncate(to: execution.replies.count - 1)
         if let old = run.attempt.provisional, run.isLong { context.perform(.discard(old)) }
         run.attempt.provisional = execution.provisional
+        if let key = execution.neededValue { return waitForHolder(of: key, run, context, replica) }
         // A script may have looped only because this node has no copy of a key.
         if let limit = execution.meter.exceeded,
             limit != .time || execution.assumedPartitions.allSatisfy({ context.isOwner(of: $0) })
@@ -361,6 +363,7 @@ package struct TransactionCoordinator {
             return read(more: execution.neededKeys, for: run, context, replica)
         }
         run.attempt.record(execution)
+        for key in execution.touchedKeys { replica.countRead(of: key, context) }
         run.hold(run.bytesKept + execution.meter.bytes, context)
         let queries = run.history.receivers.beginRound(for: execution.messages.map(\.channel))
         guard queries.isEmpty else {
@@ -383,6 +386,18 @@ package struct TransactionCoordinator {
         }
         run.stage = .validating(.init(remaining: run.attempt.slots.map(\.key)[...]))
         advance(run, context, replica)
+    }
+
+    /// Ends a transaction that needs a value whose holder cannot be reached. It starts again later,
+    /// and has neither locks nor a place in the queue meanwhile (rule E6).
+    private mutating func waitForHolder(
+        of key: GrepvineKey, _ run: RunningTransaction, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        cancel(run, context, replica)
+        var transaction = run.transaction
+        transaction.holderDeadline = transaction.holderDeadline ?? run.deadline
+        context.emit(.holderMissed(.transaction(transaction, run.request), key))
     }
 
     /// Runs the transaction again once all subscribers of its messages have been counted.
@@ -1122,6 +1137,12 @@ extension RunningTransaction {
         !history.runsAlone && !isLong && history.conflicts < 2 && transaction.watched.isEmpty
             && transaction.listings.isEmpty && transaction.tracking == .none
             && !(transaction.blockTimeout != nil && transaction.onlyReads)
+    }
+
+    /// Whether witnesses are enough for the transaction and for all that may join its group.
+    fileprivate func readsOnlyHeaders(_ context: NodeContext) -> Bool {
+        (!takesLocks || context.isSoleOwner) && transaction.tracking == .none
+            && members.allSatisfy(\.transaction.readsOnlyHeaders)
     }
 
     /// See `TransactionGroup.add`.

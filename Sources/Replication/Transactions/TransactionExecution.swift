@@ -19,6 +19,8 @@ package struct TransactionTask: Sendable {
     private let (maxKeys, maxReplyBytes): (Int, Int)
     /// The microseconds of the time at which each follower runs.
     private var followerTimes: [Int64] = []
+    /// Whether eviction counts the reads of the transaction's client.
+    private let countsReads: Bool
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
     init(_ run: RunningTransaction, isBrief: Bool, _ context: NodeContext, _ replica: LocalReplica)
@@ -36,6 +38,7 @@ package struct TransactionTask: Sendable {
         commandContext.maxLoadSize = maxReads
         commandContext.isShortOfSpace = replica.store.isShortOfSpace
         engine = context.configuration.scriptEngine
+        countsReads = context.countsReads(of: run.request.session)
         for _ in attempt.group.followers.indices {
             followerTimes.append(context.nextMicroseconds())
         }
@@ -62,18 +65,36 @@ package struct TransactionTask: Sendable {
         _ engine: (any ScriptEngine)?, clock: (@Sendable () -> Int64)?,
         localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {
-        let values = attempt.inputs
+        var values = attempt.inputs
         if let earlier = attempt.provisional, earlier.holds(for: values) {
-            return TransactionExecution(earlier, assumedKeys: [], values, of: attempt)
+            return TransactionExecution(
+                earlier, assumedKeys: [], values, of: attempt, countsReads: countsReads)
         }
         var followers = attempt.group.followers[...]
+        /// The first key whose witness this run treats as a miss.
+        var missedKey: GrepvineKey?
         while true {
             let result = perform(
                 with: followers, on: values, engine, clock: clock, localValue: localValue)
             let (working, count) = (result.context, result.replies.count)
+            if count > 1, !working.missedKeys.isEmpty {
+                followers = []
+                continue
+            }
+            missedKey = missedKey ?? working.missedKeys.first
+            if let missedKey, working.hasCalledWrite || transaction.waitsForHolder {
+                return TransactionExecution(result, needing: missedKey)
+            }
+            // All commands must agree that a key is missing, also those before the miss.
+            guard working.missedKeys.isEmpty || working.meter.exceeded != nil else {
+                for key in working.missedKeys { values.set(key, to: nil) }
+                followers = []
+                continue
+            }
             guard count > 1, working.isIncomplete || working.meter.exceeded != nil else {
                 return TransactionExecution(
-                    result, assumedKeys: working.assumedKeys, values, of: attempt)
+                    result, assumedKeys: working.assumedKeys, values, of: attempt,
+                    countsReads: countsReads)
             }
             // The last follower needs more than a group gives it, and will lead the next one.
             followers = followers.prefix(count - 2)
@@ -124,6 +145,13 @@ package struct TransactionTask: Sendable {
     }
 }
 
+extension Transaction {
+    /// Whether even a run that only reads must not treat a witness as a miss.
+    fileprivate var waitsForHolder: Bool {
+        requiresValues || !watched.isEmpty || hasScriptThatMayWrite
+    }
+}
+
 /// The state in which a run has ended. It is a class to keep `TransactionAttempt` small.
 final class TransactionRunResult: Sendable {
     let replies: [CommandReply]
@@ -162,10 +190,25 @@ package struct TransactionExecution: Sendable {
     private(set) var isComplete = true
     /// The records that a long run has derived, in place of `changes`.
     var writes: TransactionWrites?
+    /// The existing keys that a complete run has read, if eviction counts them.
+    private(set) var touchedKeys: [GrepvineKey] = []
+    /// A key without whose value the transaction must not go on, although it has only the witness.
+    private(set) var neededValue: GrepvineKey?
+
+    /// Creates the result of a run that must wait for the holder of a key (rule E6).
+    fileprivate init(_ ended: TransactionRunResult, needing key: GrepvineKey) {
+        replies = ended.replies
+        meter = ended.context.meter
+        messages = []
+        rewrittenCommand = nil
+        chunkBytes = 0
+        neededValue = key
+        isComplete = false
+    }
 
     fileprivate init(
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
-        _ values: TransactionInputs, of attempt: TransactionAttempt
+        _ values: TransactionInputs, of attempt: TransactionAttempt, countsReads: Bool
     ) {
         (replies, meter, messages) = (ended.replies, ended.context.meter, ended.context.messages)
         (rewrittenCommand, chunkBytes) = (ended.context.rewrittenCommand, ended.chunkBytes)
@@ -185,6 +228,9 @@ package struct TransactionExecution: Sendable {
             return
         }
         let entries = ended.context.entries
+        if countsReads {
+            touchedKeys = entries.lazy.filter { $0.isTouched && $0.original != nil }.map(\.key)
+        }
         var written = entries.indices.filter {
             let effects = entries[$0].effects
             if effects.contains(.overwritten) { return true }
@@ -245,6 +291,7 @@ struct TransactionWrites: Sendable {
             let (old, skippedSize) = (
                 attempt.slots[position].value, attempt.slots[position].skippedSize
             )
+            invariant(value?.isWitness != true, rule: "E6", "a transaction writes no witness")
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
             let record = Record(key, split?.value ?? value, ballot)
             records.append(record)

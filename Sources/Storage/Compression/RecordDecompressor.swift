@@ -5,6 +5,10 @@ import GrepvineDistCore
 package final class RecordDecompressor {
     private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
 
+    /// The record in the buffer, if it is a large string. Commands such as `GETBIT` read one of
+    /// those many times in a row.
+    private var largeString: RecordView?
+
     private static let maxIdleBytes = 64 << 10
 
     package init() {}
@@ -22,6 +26,10 @@ package final class RecordDecompressor {
     @inline(never)
     private func decompress(_ record: RecordView, _ dictionaries: [ValueDictionary]) -> RecordView?
     {
+        if let largeString, largeString.version == record.version, largeString.hasKey(record.key) {
+            return largeString
+        }
+        largeString = nil
         let (stored, length) = (record.storedValue, record.originalLength)
         guard stored.count > RecordView.compressionHeaderSize,
             let dictionary = dictionaries[id: record.dictionaryID]
@@ -35,13 +43,17 @@ package final class RecordDecompressor {
         let flags = record.flags & ~(RecordLayout.isCompressed | RecordLayout.isStub)
         record.writeFrame(at: copy, flags: flags, length: length)
         let block = UnsafeRawBufferPointer(rebasing: stored[RecordView.compressionHeaderSize...])
-        return dictionary.content.decompress(block, into: copy + record.valueStart, count: length)
-            ? RecordView(start: copy) : nil
+        guard dictionary.content.decompress(block, into: copy + record.valueStart, count: length)
+        else { return nil }
+        let original = RecordView(start: copy)
+        if length > Self.maxIdleBytes, record.contentType.isString { largeString = original }
+        return original
     }
 
     /// Releases the buffer if it is large.
     package func trim() {
         guard buffer.count > Self.maxIdleBytes else { return }
+        largeString = nil
         buffer.deallocate()
         buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     }

@@ -45,7 +45,7 @@ extension RecordView {
     }
 
     /// Writes a copy of `size(withBlock:)` bytes that has the block in place of the value.
-    func writeCopy(
+    private func writeCopy(
         at copy: UnsafeMutableRawPointer, flags: UInt16, block: [UInt8], dictionary: UInt32
     ) {
         let length = Self.compressionHeaderSize + block.count

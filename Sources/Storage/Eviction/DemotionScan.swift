@@ -1,24 +1,47 @@
-import GrepvineDistCore
+package import GrepvineDistCore
+
+/// A point in the history of a store. The holders have answered a request that was sent after it.
+package struct DemotionMark {
+    /// The number of segments that the store had sealed.
+    let seals: UInt64
+    /// The node's clock, which excludes the records that have since been overwritten in place.
+    let clock: HybridTimestamp
+
+    static let start = DemotionMark(seals: 0, clock: HybridTimestamp(rawValue: 0))
+
+    package init(seals: UInt64, clock: HybridTimestamp) {
+        self.seals = seals
+        self.clock = clock
+    }
+}
 
 /// The state of the scan that replaces values by witnesses. It passes once over each sealed
-/// segment, oldest first, and runs only while the store needs room.
+/// segment up to `mark`, oldest first, and runs only while the store needs room.
 struct DemotionScan {
     /// The partitions whose values another owner holds.
     private(set) var partitions = PartitionSet()
     /// Whether `partitions` has any.
     private(set) var isEnabled = false
+    private(set) var mark = DemotionMark.start
     /// The segment being scanned; number 0 for none. The serial detects reuse of the number.
     private var current: (number: Int, serial: UInt64) = (0, 0)
     /// The store's next serial number when no segment was due. A new segment resumes the search.
     private var exhaustedAt: UInt64 = 0
 
-    /// Replaces the partitions. Returns whether any is new, so that all segments are due again.
+    /// Replaces the partitions. Returns whether any is new, so that all segments are due again
+    /// once its holder has answered.
     mutating func enable(in new: PartitionSet) -> Bool {
         var added = new
         added.subtract(partitions)
         (partitions, isEnabled) = (new, !new.isEmpty)
-        if !added.isEmpty { exhaustedAt = 0 }
+        if !added.isEmpty { move(to: .start) }
         return !added.isEmpty
+    }
+
+    mutating func move(to new: DemotionMark) {
+        mark = new
+        current = (0, 0)
+        exhaustedAt = 0
     }
 
     /// Returns the number of the segment with which to continue; nil if all have been scanned.
@@ -27,7 +50,10 @@ struct DemotionScan {
         let number = segments.number(current.number, ifSerialIs: current.serial)
         if segments.states[number].awaitsDemotion { return number }
         let states = segments.states
-        let due = states.indices.lazy.filter { !states[$0].isOpen && states[$0].awaitsDemotion }
+        let seals = mark.seals
+        let due = states.indices.lazy.filter {
+            !states[$0].isOpen && states[$0].awaitsDemotion && states[$0].sealNumber <= seals
+        }
         let oldest = due.min { states[$0].queuePosition < states[$1].queuePosition }
         current = (oldest ?? 0, states[oldest ?? 0].serial)
         if oldest == nil { exhaustedAt = segments.nextSerial }

@@ -131,7 +131,8 @@ package struct RecordView {
 
     /// An owned copy of the record, which remains valid after the view's bytes are freed.
     package var record: Record {
-        Record(
+        if let witness { return record(with: witness) }
+        return Record(
             key: GrepvineKey(Array(key)), version: version, kind: kind, expiry: expiry,
             contentType: contentType, value: Array(value), stamp: stamp)
     }
@@ -170,8 +171,8 @@ package struct RecordView {
     ///
     /// - Parameters:
     ///   - isStored: Whether the bytes are in a segment, where a record may be compressed.
-    ///   - isCopy: Whether they come from another owner's store. Only these and stored records may
-    ///     be witnesses.
+    ///   - isCopy: Whether a node may have taken them from its store. Only these and stored records
+    ///     may be witnesses.
     package static func validated(
         _ bytes: UnsafeRawBufferPointer, checkingCRC: Bool, isStored: Bool = false,
         isCopy: Bool = false
@@ -202,7 +203,7 @@ package struct RecordView {
         let plain = flags & ~(RecordLayout.isCompressed | RecordLayout.isWitness)
         return RecordLayout.areValidFlags(plain, hasValue: storedLength > 0)
             && (!isWitness
-                || storedLength == Self.compressionHeaderSize
+                || storedLength == Witness.size
                     && contentType.rawValue < Self.firstSpecialType)
             && (!isCompressed || storedLength > Self.compressionHeaderSize && hasCompressibleType)
     }

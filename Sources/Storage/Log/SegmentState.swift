@@ -30,6 +30,8 @@ struct SegmentState {
     /// Whether some bytes have not been passed to the write-ahead log (`WriteAheadLogStorage`) yet.
     var hasUnpersistedBytes = false
     var isOpen = false
+    /// The number of segments that the store has sealed up to this one.
+    var sealNumber: UInt64 = 0
     var queue = SegmentCategory.new
     /// Whether the segment has been spilled to disk, leaving only stubs of its records in memory.
     var isCold = false

@@ -22,6 +22,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     private(set) var totals = SegmentTotals()
     private var lastSerial: UInt64 = 0
+    private(set) var sealCount: UInt64 = 0
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any WriteAheadLogStorage)?
     private(set) var isPersistent = false
@@ -295,7 +296,13 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func seal(_ number: Int) {
         guard number != 0 else { return }
         change(number) { $0.isOpen = false }
+        countSeal(of: number)
         if states[number].deadBytes == states[number].tail { free(number) }
+    }
+
+    private mutating func countSeal(of number: Int) {
+        sealCount += 1
+        states[number].sealNumber = sealCount
     }
 
     private mutating func add(
@@ -540,6 +547,7 @@ extension SegmentTable {
         }
         let segment = MemorySegment(bytes: newSegmentSize(for: size))
         guard let number = add(segment, queue, mayUseReserve) else { return nil }
+        countSeal(of: number)
         if needsMarker { append(.includes(.init(serial: states[number].serial, length: size))) }
         return number
     }

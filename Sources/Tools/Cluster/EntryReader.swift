@@ -38,7 +38,9 @@ package struct EntryReader {
         let (batch, level) = (unread.prefix(batchSize), self.level)
         let results = try await RetryPolicy(limit: retryLimit).run { () throws(GrepvineError) in
             try await GrepvineError.catching {
-                try await Self.read(batch, KeyOperations(client, consistency: level))
+                // A miss must mean that the key is gone, and not that its holder is silent.
+                try await Self.read(
+                    batch, KeyOperations(client, consistency: level, readMode: .requiredValue))
             }
         }
         unread.removeFirst(batch.count)

@@ -16,15 +16,17 @@ struct StopCheck {
     private static let healthTimeout = Duration.seconds(2)
 
     static func query(_ names: [String], _ client: GrepvineClient) async throws -> StopCheck {
-        var check = StopCheck(names: names, reasons: try await client.reasonsNotToStop(names))
         let topology = try await client.topology()
+        var nodes: [ClusterHealth.MemberHealth] = []
         do {
-            let health = try await ClusterHealth.query(client, timeout: healthTimeout)
-            check.estimateSingleCopies(from: health.nodes, in: topology)
+            nodes = try await ClusterHealth.query(client, timeout: healthTimeout).nodes
         } catch {
             // The verdict does not need the permission to read statistics.
             guard error.code == .permissionDenied else { throw error }
         }
+        // The verdict comes last, so that it is still true when it is printed.
+        var check = StopCheck(names: names, reasons: try await client.reasonsNotToStop(names))
+        check.estimateSingleCopies(from: nodes, in: topology)
         return check
     }
 

@@ -48,14 +48,14 @@ struct NonOwnerCoordinatorTests {
             members: members, ownerTable: (0..<Partition.count).flatMap { _ in order })
     }
 
-    /// Returns the frames of `kind` sent since the last call and discards all others.
-    private func sent(_ kind: PeerMessageKind) -> [Frame] {
+    /// Returns the frames of `kinds` sent since the last call and discards all others.
+    private func sent(_ kinds: PeerMessageKind...) -> [Frame] {
         var found: [Frame] = []
         for peer in test.node.peers.all {
             peer.outbox.drain { bytes in
                 var rest = bytes
                 while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
-                    if header.kind == kind.rawValue {
+                    if kinds.contains(where: { $0.rawValue == header.kind }) {
                         found.append(Frame(peer: peer.id, header: header, body: Array(body)))
                     }
                     rest = UnsafeRawBufferPointer(rebasing: rest[length...])
@@ -106,7 +106,12 @@ struct NonOwnerCoordinatorTests {
             : .set("k", value: [1], .bytes, .never, .quorum)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
         // A delete first reads the key to see whether it exists.
-        if isDelete { for read in sent(.read) { try answer(read) } }
+        for read in isDelete ? sent(.read, .projectedRead) : [] {
+            let record = Record(key: "k", version: Self.old, value: [1])
+            let reply = ReplicaReadReply(record, at: TestNode.start, withValue: true)
+            let body = ReadReplyMessage(reply).encoded()
+            receive(.readReply, read.header.requestID, body, from: read.peer)
+        }
         let writes = sent(.write)
         try #require(writes.map(\.peer) == Self.owners)
         #expect(Set(writes.map(\.body)).count == 1)

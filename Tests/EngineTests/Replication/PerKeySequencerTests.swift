@@ -53,7 +53,7 @@ struct PerKeySequencerTests {
         let queueID = PerKeySequencer.queueID(of: 1, "k")
         sequencer.complete(queueID, wrote: Self.written)
         #expect(sequencer.takeReady(until: .distantFuture)?.waiting.id.number == 2)
-        #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).map(\.number) == [3, 4])
+        #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).map(\.id.number) == [3, 4])
     }
 
     @Test("queued atomic commands are batched, up to the next non-batchable request")

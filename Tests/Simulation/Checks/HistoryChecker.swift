@@ -64,8 +64,6 @@ package struct HistoryChecker {
         /// The newest version of the key that a read had found deleted when this call was invoked.
         /// That version must not reappear.
         let deletedVersion: GrepvineVersion
-        /// The same for a version whose value was lost, and that a quorum had evicted.
-        let lostVersion: GrepvineVersion
         var hasEnded = false
     }
 
@@ -97,7 +95,6 @@ package struct HistoryChecker {
     private struct KeyHistory {
         var committedVersion = GrepvineVersion.zero
         var deletedVersion = GrepvineVersion.zero
-        var lostVersion = GrepvineVersion.zero
         var values: [GrepvineVersion: [UInt8]] = [:]
         var removals: [Removal] = []
     }
@@ -149,8 +146,7 @@ package struct HistoryChecker {
             Call(
                 operation: operation, invokedAt: time,
                 committedVersion: known?.committedVersion ?? .zero,
-                deletedVersion: known?.deletedVersion ?? .zero,
-                lostVersion: known?.lostVersion ?? .zero))
+                deletedVersion: known?.deletedVersion ?? .zero))
         switch operation.kind {
         case .get: break
         case .exchange(let value): invoke(value, of: operation.key, number)
@@ -229,12 +225,6 @@ package struct HistoryChecker {
             || keys[key]?.removals.last { $0.mayRemove(version, by: time + skew) } != nil
     }
 
-    /// Records that a read has missed a witness's version, which a quorum has evicted (rule E4).
-    mutating func recordLoss(of version: GrepvineVersion, _ key: GrepvineKey) {
-        let lostVersion = keys[key]?.lostVersion ?? .zero
-        keys[key, default: KeyHistory()].lostVersion = max(lostVersion, version)
-    }
-
     /// Records that a machine crashed and lost its in-memory state.
     package mutating func recordCrash(_ machine: Int) { crashCount[machine, default: 0] += 1 }
 
@@ -282,10 +272,6 @@ extension HistoryChecker {
         if call.deletedVersion > .zero, entry.version <= call.deletedVersion {
             reportViolation(
                 number, call, "read \(entry.version), which an earlier read found deleted (R2, T4)")
-        }
-        if entry.version <= call.lostVersion {
-            reportViolation(
-                number, call, "read \(entry.version), which an earlier read found lost (E4)")
         }
         raiseCommittedVersion(key, to: entry.version)
     }

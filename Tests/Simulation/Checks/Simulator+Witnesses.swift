@@ -7,8 +7,6 @@ import GrepvineStorage
 struct StoredCopies {
     let version: GrepvineVersion
     let epoch: UInt64
-    /// The instant, in nanoseconds.
-    let time: Int64
     /// All owners, the holder first.
     let owners: [Int]
     /// The owners that have the value or its witness, and those that have only the witness.
@@ -21,8 +19,8 @@ struct StoredCopies {
     }
 }
 
-/// Checks reads and greps of values that have witnesses (docs/design/witnesses.md). A client cannot
-/// tell a lost value from an evicted one, so these checks look at the stores.
+/// Checks greps of values that have witnesses (docs/design/witnesses.md). A client cannot tell a
+/// lost value from an evicted one, so these checks look at the stores.
 extension Simulator {
     /// Returns the copies on the owners that a machine knows. Returns nil if there is no value
     /// without an expiry, during a plan, and if the machine is not a member.
@@ -44,7 +42,7 @@ extension Simulator {
         }
         records = records.filter { $0.value.version == version }
         return StoredCopies(
-            version: version, epoch: topology.epoch, time: now, owners: owners,
+            version: version, epoch: topology.epoch, owners: owners,
             storing: Set(records.keys), witnesses: Set(records.filter { $0.value.isWitness }.keys))
     }
 
@@ -59,42 +57,6 @@ extension Simulator {
             checker.crashCount(of: $0) == call.crashCounts[$0]
         }
         return (after, kept)
-    }
-
-    /// Checks a read above ONE at the instant when its node reports a miss (rule E4).
-    ///
-    /// One owner's eviction beside a value also causes a miss, and need not be final. The miss is
-    /// therefore a violation only if the read's quorum must have included a witness.
-    func checkMissOfWitness(_ number: Int) {
-        let call = calls[number]
-        guard let before = call.witnessed, let key = call.request?.key else { return }
-        let quorum = GrepvineConsistency.quorum.repliesNeeded(of: before.owners.count)
-        if before.owners.count(where: { hasEvicted(before, of: key, machines[$0]) }) >= quorum {
-            count("miss of a witness")
-            return checker.recordLoss(of: before.version, key)
-        }
-        guard let (after, kept) = copies(of: key, since: before, of: call),
-            kept.count + quorum > before.owners.count
-        else { return }
-        let frameTimes = machines[call.machine].lastFrameTimes
-        let heard = kept.filter { $0 == call.machine || frameTimes[$0, default: 0] >= before.time }
-        guard !heard.isEmpty, heard.isSubset(of: before.witnesses.intersection(after.witnesses))
-        else { return }
-        violations.append(
-            "call \(number) missed \(key), but the owners \(kept.sorted()) still have"
-                + " \(before.version) (E4)")
-    }
-
-    private func hasEvicted(_ copies: StoredCopies, of key: GrepvineKey, _ owner: SimulatedMachine)
-        -> Bool
-    {
-        guard owner.isRecovered, let node = owner.process?.node,
-            node.topology?.epoch == copies.epoch, node.store.find(key) == nil
-        else { return false }
-        let limit = key.bytes.withUnsafeBytes {
-            node.store.evictionLimit(of: $0, Partition(of: key))
-        }
-        return limit.map { $0 >= copies.version.clock } ?? false
     }
 
     /// Checks that a complete grep has found each matching value that one owner has, if all owners
@@ -170,7 +132,7 @@ extension Simulator {
         return kept.sorted().filter(isSingleCopy)
     }
 
-    private func deleteKeys(except kept: Set<GrepvineKey>) {
+    func deleteKeys(except kept: Set<GrepvineKey>) {
         var keys: Set<GrepvineKey> = []
         for process in machinesInService.compactMap(\.process) {
             _ = process.node.store.scan { view in

@@ -144,6 +144,8 @@ package struct SimulationPlan: Sendable {
     private var minWitnessLength: Int?
     /// The cluster setting `witnesses`.
     private var usesWitnesses = true
+    /// Whether a holder stalls at the end of the run. A split cache would remove it too soon.
+    var stallsHolder: Bool { hasWitnesses && !splitsCache }
     /// Whether the run ends with the planned stop of a holder.
     private(set) var stopsHolder = false
     /// The small memory limit in bytes, of whichever kind.

@@ -139,7 +139,7 @@ extension Simulator {
     private func check(_ writes: NumberedWrites) {
         func read(_ command: [String]) -> [Int] {
             perform("read after the power failure") { [RedisOperation(command)] }
-            return redisClients[0].lastReply.numbers
+            return redisClients[0].replies.last?.numbers ?? []
         }
         let all = Array(0..<writes.count)
         let transactions = all.filter(NumberedWrites.isTransaction)

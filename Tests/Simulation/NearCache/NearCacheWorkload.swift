@@ -49,7 +49,7 @@ final class NearCacheWorkload {
         else { return }
         if let version = response.flatMap(request.acknowledgedVersion) {
             checker.acknowledge(version, of: key, by: call.client, at: instant)
-        } else if case .get(_, let level, _) = request, level != .one,
+        } else if case .get(_, let level, _, _) = request, level != .one,
             case .entry(let entry?) = response
         {
             checker.observe(entry.version, of: key, by: call.client)

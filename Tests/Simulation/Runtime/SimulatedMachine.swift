@@ -32,8 +32,6 @@ final class SimulatedMachine {
     /// `backlog`.
     var isPaused = false
     var backlog: [SimulatedEvent] = []
-    /// When a frame from each other machine was last received, in nanoseconds.
-    var lastFrameTimes: [Int: Int64] = [:]
 
     init(
         index: Int, configuration: NodeConfiguration, id: NodeID, hasDisk: Bool, skew: Duration

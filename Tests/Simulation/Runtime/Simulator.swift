@@ -778,12 +778,9 @@ extension Simulator {
 
     func receive(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
         trace.fold(frames: bytes)
-        let (caller, callee) = (connection.caller.machine, connection.callee.machine)
         if toCallee {
-            machines[callee].lastFrameTimes[caller] = now
             receiveAtCallee(bytes, connection)
         } else {
-            machines[caller].lastFrameTimes[callee] = now
             receiveAtCaller(bytes, connection)
         }
     }

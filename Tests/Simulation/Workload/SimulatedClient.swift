@@ -71,8 +71,6 @@ struct ClientCall {
     var timestampFloor: HybridTimestamp?
     /// The write as it was before a fallback made it reuse the version of such an attempt.
     var unpinnedRequest: Request?
-    /// The copies of the key when a node received this read, if some of them were witnesses.
-    var witnessed: StoredCopies?
     var isOver = false
 
     var request: Request? { if case .request(let request) = payload { request } else { nil } }

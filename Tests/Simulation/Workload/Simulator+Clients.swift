@@ -173,11 +173,6 @@ extension Simulator {
     func receive(request number: Int, at machine: Int) {
         let call = calls[number]
         guard !call.isOver else { return }
-        if plan.isDisposable, case .get(let key, let level, _)? = call.request, level != .one,
-            let copies = copies(of: key, seenBy: machines[machine]), !copies.witnesses.isEmpty
-        {
-            calls[number].witnessed = copies
-        }
         let id = RequestID(session: clients[call.client].session, number: UInt64(number))
         drive(machine, boot: call.boot) { node, moment in
             if let floor = call.timestampFloor, !node.context.observe(floor.rawValue) {
@@ -202,7 +197,6 @@ extension Simulator {
         {
             checkAcks(receipt, of: key, calls[number], number)
         }
-        if case .entry(nil) = response { checkMissOfWitness(number) }
         recordAcknowledgement(response, ofCall: number)
         queue.add(.response(number, response), at: now + clientLatency())
     }
@@ -368,7 +362,7 @@ extension Request {
     /// The key of a single-key request; nil for other requests.
     var key: GrepvineKey? {
         switch self {
-        case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
             .expire(let key, _, _), .atomic(let key, _), .explain(let key):
             key
         default: nil

@@ -16,8 +16,8 @@ final class SimulatedRedisClient {
     var pipelineCount = 0
     /// Whether an operation of the latest pipeline got an error or no reply.
     var hasFailed = false
-    /// The reply to the last command of the latest operation.
-    var lastReply = RESPValue.null
+    /// The reply to the last command of each finished operation of the latest pipeline.
+    var replies: [RESPValue] = []
 
     init(number: Int) { self.number = number }
 }
@@ -49,7 +49,16 @@ extension Simulator {
         send(redis.pipeline(&random), of: client)
     }
 
-    private func send(_ pipeline: [RedisOperation], of client: SimulatedRedisClient) {
+    /// Adds a client for a check that sends its own pipelines, after the workload has ended.
+    func addRedisClient(at machine: SimulatedMachine) -> SimulatedRedisClient {
+        let client = SimulatedRedisClient(number: redisClients.count)
+        client.session = openRedisSession(client: client.number, at: machine)
+        redisClients.append(client)
+        return client
+    }
+
+    func send(_ pipeline: [RedisOperation], of client: SimulatedRedisClient) {
+        client.replies = []
         client.session = client.session ?? openRedisSession(client: client.number)
         client.hasFailed = client.session == nil
         guard let session = client.session else {
@@ -100,7 +109,8 @@ extension Simulator {
         }
         log { "r\(client.number) \(operation.name) ← \(Self.summary(reply))" }
         client.pipeline.removeFirst()
-        (client.replyCount, client.lastReply) = (0, reply)
+        client.replyCount = 0
+        client.replies.append(reply)
         client.hasFailed = client.hasFailed || reply.isError
         if let violation = redis.record(reply, to: operation) {
             violations.append("redis: \(violation)")

@@ -26,8 +26,10 @@ struct AppendedFieldTests {
 
     @Test("every message skips an appended field", arguments: MessageKind.allCases)
     func messages(_ kind: MessageKind) {
+        // These two can end with optional fields.
+        let fields = kind == .hello || kind == .request ? 10 : 0
         for message in kind.corpus {
-            #expect(kind.reencoded(extended(message, fields: kind == .hello ? 10 : 0)) == message)
+            #expect(kind.reencoded(extended(message, fields: fields)) == message)
         }
     }
 

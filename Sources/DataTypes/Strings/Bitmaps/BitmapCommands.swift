@@ -18,53 +18,56 @@ extension AtomicCommand {
             value = StoredValue(bitmap.bytes, expiry: value?.expiry)
             return .integer(Int64(old))
         },
-        .reads(
+        .readsPart(
             "getbit", 3, "bitmap",
             "Returns the bit at an offset, or 0 beyond the end of the string.", traits: .fast
         ) {
-            (value, arguments, context) throws(CommandFailure) in
+            (bytes, _, arguments, context) throws(CommandFailure) in
             let offset = try bitOffset(arguments.copy(1), context)
-            return .integer(
-                Int64(Bitmap(try stringValue(value)?.bytes ?? []).read(offset, width: 1)))
+            return .integer(Int64(bytes.readBits(at: offset, width: 1)))
         },
-        .reads("bitcount", -2, "bitmap", "Counts the set bits in a string or in a range of it.") {
-            (value, arguments, _) throws(CommandFailure) in
-            // As in Redis, validate the arguments before checking the key's type.
-            _ = try bitRange(arguments, 1, of: 0)
-            let bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
-            return .count(bitmap.countSetBits(in: try bitRange(arguments, 1, of: bitmap.count)))
+        .readsPart("bitcount", -2, "bitmap", "Counts the set bits in a string or in a range of it.")
+        {
+            (bytes, _, arguments, _) throws(CommandFailure) in
+            .count(bytes.countSetBits(in: try bitRange(arguments, 1, of: bytes.bitCount)))
         },
-        .reads(
+        .readsPart(
             "bitpos", -3, "bitmap",
             "Returns the position of the first set or clear bit in a string."
         ) {
-            (value, arguments, _) throws(CommandFailure) in
+            (bytes, exists, arguments, _) throws(CommandFailure) in
             let bit = try arguments.integer(1)
             guard bit == 0 || bit == 1 else { throw .error("ERR The bit argument must be 1 or 0.") }
-            _ = try bitRange(arguments, 2, of: 0)
-            guard let stored = try stringValue(value) else { return .integer(bit == 0 ? 0 : -1) }
-            let bitmap = Bitmap(stored.bytes)
-            let range = try bitRange(arguments, 2, of: bitmap.count)
-            if let offset = bitmap.first(UInt64(bit), in: range) { return .count(offset) }
+            let range = try bitRange(arguments, 2, of: bytes.bitCount)
+            guard exists else { return .integer(bit == 0 ? 0 : -1) }
+            if let offset = bytes.firstBit(UInt64(bit), in: range) { return .count(offset) }
             // Without an end argument, the string counts as padded with zero bits on the right.
             let isOpen = arguments.count < 4 && bit == 0 && !range.isEmpty
-            return isOpen ? .count(bitmap.count) : .integer(-1)
+            return isOpen ? .count(bytes.bitCount) : .integer(-1)
         },
         .writes(
             "bitfield", -2, "bitmap",
             "Reads, sets and increments integer fields of arbitrary width in a string.",
-            reach: .writesOnlyWith(options: ["set", "incrby"]), work: .padToFields, bitField),
-        .reads(
+            reach: .writesOnlyWith(options: ["set", "incrby"]), route: .bitField,
+            work: .padToFields, bitField),
+        .readsPart(
             "bitfield_ro", -2, "bitmap", "Reads integer fields of arbitrary width from a string.",
             traits: .fast
         ) {
-            (value, arguments, context) throws(CommandFailure) in
+            (bytes, _, arguments, context) throws(CommandFailure) in
             for index in stride(from: 1, to: arguments.count, by: 3) {
                 guard try arguments.option(index) == "GET" else {
                     throw .error("ERR BITFIELD_RO only supports the GET subcommand")
                 }
             }
-            return try bitField(&value, arguments, context)
+            var replies: [CommandReply] = []
+            var reader = OptionReader(arguments, from: 1)
+            while try reader.next() != nil {
+                let type = try BitFieldType(try reader.bytes())
+                let offset = try bitFieldOffset(reader.bytes(), type, context)
+                replies.append(.integer(type.number(bytes.readBits(at: offset, width: type.width))))
+            }
+            return .array(replies)
         },
     ]
 
@@ -207,15 +210,8 @@ struct Bitmap {
 
     init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    var count: Int { bytes.count * 8 }
-
     func read(_ offset: Int, width: Int) -> UInt64 {
-        var number: UInt64 = 0
-        for bit in offset..<offset + width {
-            let byte = bit / 8 < bytes.count ? bytes[bit / 8] : 0
-            number = number << 1 | UInt64(byte >> UInt8(7 - bit % 8) & 1)
-        }
-        return number
+        bytes.withRawSpan { $0.readBits(at: offset, width: width) }
     }
 
     /// Writes the lowest `width` bits of `number`, growing the string with zero bytes if needed.
@@ -227,30 +223,46 @@ struct Bitmap {
             if isSet { bytes[bit / 8] |= mask } else { bytes[bit / 8] &= ~mask }
         }
     }
+}
 
-    func countSetBits(in range: Range<Int>) -> Int {
+/// Reads of a string by bit offset, most significant bit first.
+extension RawSpan {
+    fileprivate var bitCount: Int { byteCount * 8 }
+
+    /// Bits beyond the end of the string are 0.
+    fileprivate func readBits(at offset: Int, width: Int) -> UInt64 {
+        var number: UInt64 = 0
+        for bit in offset..<offset + width {
+            let byte = bit / 8 < byteCount ? self[bit / 8] : 0
+            number = number << 1 | UInt64(byte >> UInt8(7 - bit % 8) & 1)
+        }
+        return number
+    }
+
+    fileprivate func countSetBits(in range: Range<Int>) -> Int {
         let head = range.lowerBound..<min(range.upperBound, (range.lowerBound + 7) / 8 * 8)
         let tail = max(head.upperBound, range.upperBound / 8 * 8)..<range.upperBound
-        var count = (Array(head) + Array(tail)).count { read($0, width: 1) == 1 }
-        var (index, end) = (head.upperBound / 8, tail.lowerBound / 8)
+        var count = (Array(head) + Array(tail)).count { readBits(at: $0, width: 1) == 1 }
+        var index = head.upperBound / 8
+        var end = tail.lowerBound / 8
         while (end - index) % 8 != 0 {
             end -= 1
-            count += bytes[end].nonzeroBitCount
+            count += self[end].nonzeroBitCount
         }
         while index < end {
-            unsafe count &+= bytes.span.bytes.loadUInt64(index).nonzeroBitCount
+            count &+= loadUInt64(index).nonzeroBitCount
             index += 8
         }
         return count
     }
 
-    func first(_ bit: UInt64, in range: Range<Int>) -> Int? {
+    fileprivate func firstBit(_ bit: UInt64, in range: Range<Int>) -> Int? {
         let skippedByte: UInt8 = bit == 1 ? 0 : 0xff
         var offset = range.lowerBound
         while offset < range.upperBound {
-            if offset % 8 == 0, bytes[offset / 8] == skippedByte {
+            if offset % 8 == 0, self[offset / 8] == skippedByte {
                 offset += 8
-            } else if read(offset, width: 1) == bit {
+            } else if readBits(at: offset, width: 1) == bit {
                 return offset
             } else {
                 offset += 1

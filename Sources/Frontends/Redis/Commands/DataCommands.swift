@@ -16,10 +16,10 @@ enum DataCommands {
     private static func handler(of command: CommandDefinition) -> RESPCommandSpec.Handler {
         switch command.route {
         case .value: reading(.get)
-        case .length: reading(.length)
-        case .existence: reading(.existingCount)
-        case .type: reading(.type)
-        case .expiry(let format): reading(.expiry(format))
+        case .length: reading(.length, as: AtomicCommand(command.name))
+        case .existence: reading(.existingCount, as: AtomicCommand(command.name))
+        case .type: reading(.type, as: AtomicCommand(command.name))
+        case .expiry(let format): reading(.expiry(format), as: AtomicCommand(command.name))
         case .set: StringCommands.set
         case .setWithTTL(let milliseconds):
             StringCommands.setWithTTL(unit: milliseconds ? "PX" : "EX", command: command.name)
@@ -30,16 +30,20 @@ enum DataCommands {
                 let isCache = $2.context.limits.eviction == .s3fifo && !$2.context.isSoleOwner
                 return isCache ? deletes : writeKeys($0, deletes, $1, $2)
             }
+        case .bitField: submitting { client, arguments, _ in bitField(client, arguments) }
         case .script, .select, nil: defaultHandler(of: command)
         }
     }
 
     /// Returns a handler that submits one read for each key argument of the command.
-    static func reading(_ format: @autoclosure @escaping @Sendable () -> ReplyFormat)
-        -> RESPCommandSpec.Handler
-    {
+    ///
+    /// - Parameter command: The command for each key, unless its reply is the value.
+    static func reading(
+        _ format: @autoclosure @escaping @Sendable () -> ReplyFormat,
+        as command: AtomicCommand? = nil
+    ) -> RESPCommandSpec.Handler {
         submitting { _, arguments, _ in
-            PendingCommand(.get, format(), requestCount: arguments.count - 1)
+            PendingCommand(reading: command, format(), requestCount: arguments.count - 1)
         }
     }
 
@@ -68,10 +72,27 @@ enum DataCommands {
                 command.hasComplexPath
                 || readsElements && !client.state.cachesReply
                     && node.mayBeChunked(arguments[1], readBy: client.id)
-            return PendingCommand(
-                needsPaxos ? .atomic(command) : .get,
-                .readCommand(command, of: GrepvineKey(Array(arguments[1]))))
+            let format = ReplyFormat.readCommand(command, of: GrepvineKey(Array(arguments[1])))
+            guard needsPaxos else { return PendingCommand(reading: command, format) }
+            // A round would miss a document whose holder cannot be reached.
+            guard readsElements || client.state.readMode == .value else {
+                return PendingCommand(Transaction(.command(ArgumentVector(arguments))))
+            }
+            return PendingCommand(.atomic(command), format)
         }
+    }
+
+    private static func bitField(_ client: RedisConnection, _ arguments: RESPArguments)
+        -> PendingCommand
+    {
+        let onlyReads = stride(from: 2, to: arguments.count, by: 3).allSatisfy {
+            arguments[$0].elementsEqual("get".utf8) { $0 | 0x20 == $1 }
+        }
+        guard onlyReads else { return write(client, arguments) }
+        let operations = arguments.dropFirst(2).map { Array($0) }
+        let command = AtomicCommand([Array("bitfield_ro".utf8)] + operations)
+        let key = GrepvineKey(Array(arguments[1]))
+        return PendingCommand(reading: command, .readCommand(command, of: key))
     }
 
     /// How often an ordinary read may repeat elements.

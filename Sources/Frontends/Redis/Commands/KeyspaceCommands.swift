@@ -8,7 +8,6 @@ import GrepvineTransport
 /// Commands that count, list or delete the keys of the whole cluster.
 enum KeyspaceCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(.touch, DataCommands.reading(.existingCount)),
         RESPCommandSpec(.dbsize, countKeys),
         RESPCommandSpec(.keys, listKeys),
         RESPCommandSpec(.randomkey, randomKey),

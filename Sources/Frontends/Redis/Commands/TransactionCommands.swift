@@ -130,6 +130,12 @@ enum TransactionCommands {
         {
             let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }
             let atomicCommand = AtomicCommand(batching: atomicCommands, if: condition ?? .always)
+            // Commands that read parts of a string need no round, and no copy of the value.
+            if atomicCommand.stringAccess != .value, client.state.tracking == nil {
+                let id = client.reserveReply(
+                    .readCommand(atomicCommand, of: key), size: multiState.bytes)
+                return client.submit(.get(key, .quorum), id, as: atomicCommand, node: node)
+            }
             let id = client.reserveReply(.nullableArray, size: multiState.bytes)
             return client.submit(.atomic(key, atomicCommand), id, node: node)
         }
@@ -157,7 +163,9 @@ enum TransactionCommands {
             guard let definition = command.definition,
                 definition.isAtomic(arguments: command.count), command[1] == commands[0][1]
             else { return nil }
-            if !definition.isWrite || definition.traits.contains(.readsBack) {
+            let hasShortReply =
+                definition.stringAccess != .value && definition.traits.contains(.fast)
+            if !definition.isWrite && !hasShortReply || definition.traits.contains(.readsBack) {
                 reads += definition.elements == .values ? command.count - 2 : 1
             }
         }

@@ -85,7 +85,7 @@ struct MCPWrite: MCPToolRun {
 
     private mutating func read() -> MCPToolStep {
         stage = .read
-        return .send(.get(key, .quorum))
+        return .send(.get(key, .quorum, mode: .requiredValue))
     }
 
     private mutating func write(over entry: StoredEntry) throws(GrepvineError) -> MCPToolStep {

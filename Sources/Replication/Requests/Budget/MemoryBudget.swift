@@ -11,7 +11,7 @@ package import GrepvineDistCore
 package struct MemoryBudget {
     /// The work that the node resumes when it grants a queued reservation.
     package enum Continuation {
-        case request(Request, RequestID, after: GrepvineVersion, until: Instant)
+        case request(Request, RequestID, as: AtomicCommand?, after: GrepvineVersion, until: Instant)
         case transaction(Transaction, RequestID)
         case effect(NodeEffect)
         case event(ComponentEvent)

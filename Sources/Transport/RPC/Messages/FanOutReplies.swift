@@ -56,10 +56,8 @@ extension ReadCoordinator {
         switch outcome {
         case .value(let record) where record.key == key:
             .entry(StoredEntry(record, mayBeStale: mayBeStale))
-        // A batched version may hide a witness, whose eviction a node must complete (rule E4).
-        case .evicted where hasFoundRecord: nil
         case .absent, .tombstone, .expired, .evicted: .entry(nil)
-        case .value, .failed: nil
+        case .value, .witness, .failed: nil
         }
     }
 }

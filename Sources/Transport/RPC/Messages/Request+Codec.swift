@@ -63,9 +63,10 @@ extension Request {
     /// allocating.
     package func encode(into writer: inout MsgpackWriter) {
         switch self {
-        case .get(let key, let level, let atLeast):
-            writer.begin(.get, key, level)
+        case .get(let key, let level, let atLeast, let mode):
+            writer.begin(.get, key, level, optionalCount: mode == .value ? 0 : 1)
             writer.write(atLeast)
+            if mode != .value { writer.write(UInt64(mode.rawValue)) }
         case .delete(let key, let level, let retrying):
             writer.begin(.delete, key, level)
             writer.write(retrying)
@@ -92,7 +93,7 @@ extension Request {
             }
             writer.write(isTransaction)
         case .subscription(let request): writer.write(.subscription, request)
-        case .trackedGet(let key, let atLeast):
+        case .trackedGet(let key, let atLeast, _):
             writer.begin(.trackedGet)
             writer.write(key)
             writer.write(atLeast)
@@ -153,11 +154,14 @@ extension Request {
             throw .invalid("an array of at least \(opcode.elementCount) elements")
         }
         let limit = MsgpackReader.maxRequestValues
+        var unreadCount = count - opcode.elementCount
         switch opcode {
         case .get:
             self = .get(
                 try reader.readKey(), try reader.readConsistency(),
-                atLeast: try reader.readOptionalVersion())
+                atLeast: try reader.readOptionalVersion(),
+                mode: unreadCount > 0 ? try Self.readMode(from: &reader) : .value)
+            unreadCount = max(0, unreadCount - 1)
         case .set: self = try Self.readSet(from: &reader)
         case .delete:
             self = .delete(
@@ -209,7 +213,12 @@ extension Request {
         case .access: self = .access(try reader.decode(limit: limit))
         case .stopCheck: self = .stopCheck(try reader.decode(limit: limit))
         }
-        for _ in opcode.elementCount..<count { try reader.skip() }
+        for _ in 0..<unreadCount { try reader.skip() }
+    }
+
+    private static func readMode(from reader: inout MsgpackReader) throws(MsgpackError) -> ReadMode
+    {
+        try reader.readNilIfPresent() ? .value : reader.readCase("a read mode")
     }
 
     private static func readCommand(from reader: inout MsgpackReader) throws(MsgpackError)
@@ -240,15 +249,16 @@ extension MsgpackWriter {
         encode(message)
     }
 
-    fileprivate mutating func begin(_ opcode: Request.Opcode) {
-        writeArray(count: opcode.elementCount)
+    fileprivate mutating func begin(_ opcode: Request.Opcode, optionalCount: Int = 0) {
+        writeArray(count: opcode.elementCount + optionalCount)
         write(UInt64(opcode.rawValue))
     }
 
     fileprivate mutating func begin(
-        _ opcode: Request.Opcode, _ key: GrepvineKey, _ level: GrepvineConsistency?
+        _ opcode: Request.Opcode, _ key: GrepvineKey, _ level: GrepvineConsistency?,
+        optionalCount: Int = 0
     ) {
-        begin(opcode)
+        begin(opcode, optionalCount: optionalCount)
         write(key)
         write(level)
     }
