@@ -1520,19 +1520,21 @@ extension RecordStore {
         index.slot(of: key, hash, segments.bases)?.isPopular ?? false
     }
 
-    /// Sets the partitions whose values another owner holds.
-    package mutating func allowDemotion(in partitions: PartitionSet) {
-        if demotion.enable(in: partitions) { segments.restartDemotion() }
-    }
-
-    /// Lets the store demote the values that it had at the mark.
-    package mutating func allowDemotion(upTo mark: DemotionMark) { demotion.move(to: mark) }
+    /// The partitions whose values another owner holds.
+    package var demotablePartitions: PartitionSet { demotion.partitions }
 
     /// The number of segments that the store has sealed.
     package var sealCount: UInt64 { segments.sealCount }
 
-    /// Whether a sealed segment lies beyond the mark up to which the store may demote.
-    package var awaitsHolders: Bool { demotion.isEnabled && demotion.mark.seals < sealCount }
+    /// Lets the store demote the values that it had in these partitions at the mark, and no others.
+    package mutating func allowDemotion(in partitions: PartitionSet, upTo mark: DemotionMark) {
+        if demotion.enable(in: partitions, upTo: mark) { segments.restartDemotion() }
+    }
+
+    /// Ends demotion in all other partitions.
+    package mutating func restrictDemotion(to partitions: PartitionSet) {
+        demotion.restrict(to: partitions)
+    }
 
     /// Appends the witness of a stored value that an owner other than its holder would demote.
     /// Returns false for any other record.

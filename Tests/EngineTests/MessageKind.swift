@@ -74,6 +74,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let witnesses: [MessageKind] = [
         kind(ValueRequestMessage(keys: ["k", record.key])),
+        kind(HolderProbeReplyMessage(partitions: PartitionSet(Array(Partition.all.prefix(3))))),
         MessageKind(
             name: "valueReply",
             samples: [

@@ -54,6 +54,29 @@ struct WitnessScenarioTests {
         #expect(records.count > 10 && !records.contains(where: \.isWitness))
     }
 
+    @Test("no value is demoted in a partition whose holder is behind (E6)")
+    func holderBehind() throws {
+        let cache = try WitnessScenario()
+        let (simulator, holder) = (cache.simulator, cache.holder)
+        let others = simulator.machinesInService.filter { $0.index != holder.index }
+        let demotable = { others[0].process?.node.store.demotablePartitions ?? PartitionSet() }
+        let partition = Partition(of: cache.held[0])
+        #expect(demotable().contains(partition))
+        let node = try #require(holder.process?.node)
+        node.replica.markBehind(partition, delay: .seconds(3), node.context)
+        for number in 0..<8 {
+            let value = [UInt8](repeating: UInt8(number), count: 4000)
+            let key = GrepvineKey("late\(number)")
+            simulator.call(.init(.set(value: value, expiry: nil), key, .all), of: 0, at: others[0])
+        }
+        simulator.run(until: simulator.now + Simulator.second)
+        #expect(!demotable().contains(partition) && !demotable().isEmpty)
+        simulator.wait(until: "the holder to catch up", atMost: 60) { _ in
+            demotable().contains(partition)
+        }
+        #expect(cache.violations == [])
+    }
+
     @Test("stalls lose no value, unless a bug is planted (E6)", arguments: [false, true])
     func stalls(hasBug: Bool) throws {
         let cache = try WitnessScenario(bug: hasBug ? .silenceAsLoss : nil)

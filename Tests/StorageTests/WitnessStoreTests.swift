@@ -24,9 +24,8 @@ struct WitnessStoreTests {
 
     /// Configures a store whose holders answer at once.
     private static func allowDemotion(of partitions: [Partition], in store: TestStore) {
-        store.store.allowDemotion(in: PartitionSet(partitions))
-        store.store.allowDemotion(
-            upTo: DemotionMark(seals: .max, clock: HybridTimestamp(rawValue: .max)))
+        let end = DemotionMark(seals: .max, clock: HybridTimestamp(rawValue: .max))
+        store.store.allowDemotion(in: PartitionSet(partitions), upTo: end)
     }
 
     private static func isWitness(_ number: Int, in store: TestStore) -> Bool {
@@ -99,12 +98,9 @@ struct WitnessStoreTests {
     @Test("a store demotes only the values that it had before its holders answered (E6)")
     func mark() {
         let store = TestStore(memoryLimit: Self.limit, evicts: true, pageLines: 32)
-        store.store.allowDemotion(in: PartitionSet(Partition.all))
         for number in 0..<400 { store.merge(Self.record(number)) }
-        #expect(store.store.awaitsHolders == true)
-        store.store.allowDemotion(
-            upTo: DemotionMark(seals: store.store.sealCount, clock: Self.record(399).version.clock))
-        #expect(store.store.awaitsHolders == false)
+        let mark = DemotionMark(seals: store.store.sealCount, clock: Self.record(399).version.clock)
+        store.store.allowDemotion(in: PartitionSet(Partition.all), upTo: mark)
         var overwritten = Self.record(0)
         overwritten.version = .at(9999)
         store.merge(overwritten)
@@ -146,7 +142,7 @@ struct WitnessStoreTests {
         Self.allowDemotion(of: Partition.all, in: store)
         for number in 0..<3000 { store.merge(Self.record(number)) }
         #expect(store.statistics.witnessedBytes > Self.limit)
-        store.store.allowDemotion(in: PartitionSet())
+        store.store.restrictDemotion(to: PartitionSet())
         for number in 0..<3000 { #expect(Self.restore(Self.record(number), in: store)) }
         #expect(store.statistics.witnesses == 0 && store.liveKeys == 3000)
     }

@@ -142,8 +142,8 @@ struct IncomingMessage {
         case .valueRequest:
             node.restorer.handle(try decode(ValueRequestMessage.self), envelope, context, replica)
         case .valueReply: try require(node.restorer.handleReply(body, envelope, context, replica))
-        case .holderProbe: _ = context.send(.holderProbeReply, request, to: sender)
-        case .holderProbeReply: node.holderProbe.handleReply(envelope, replica)
+        case .holderProbe: node.holderProbe.handleProbe(envelope, context, replica)
+        case .holderProbeReply: node.holderProbe.handleReply(try decode(), envelope, replica)
         case .behind: node.antiEntropy.handleBehind(try decode(), context, replica)
         case .memberReport: try deliverMemberReport(to: node)
         case .clock: deliverClockRequest(to: node)

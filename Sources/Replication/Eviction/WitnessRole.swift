@@ -10,24 +10,25 @@ struct WitnessRole {
     private var lastWitnessed: [Partition: Instant] = [:]
     /// The partitions that this node holds, in which the other owners may demote values.
     private(set) var held = PartitionSet()
-    /// The holders of the partitions in which this node may demote values.
+    /// The healthy peers that report to hold partitions, and those partitions.
     private(set) var holders: [NodeID] = []
+    private(set) var offered = PartitionSet()
     /// The keys of witnesses that have become popular, and wait for the `ValueRestorer`.
     private var popular: Set<GrepvineKey> = []
 
     private static let maxPopularKeys = 1024
 
-    /// Updates `held` and `holders`, and returns the partitions that the latter report to hold.
+    /// Updates `held`, `holders` and `offered`.
     ///
     /// - Parameter isCurrent: Whether this replica is in sync, and has caught up after any outage.
     mutating func update(
         isCurrent: Bool, _ store: borrowing RecordStore, _ context: NodeContext
-    ) -> PartitionSet {
-        var demotable = PartitionSet()
+    ) {
+        offered = PartitionSet()
         holders = []
         guard context.usesWitnesses else {
             (held, lastWitnessed) = (PartitionSet(), [:])
-            return demotable
+            return
         }
         let now = context.now.instant
         held = isCurrent ? partitions(assignedTo: context.id, context) : PartitionSet()
@@ -42,13 +43,13 @@ struct WitnessRole {
         lastWitnessed = lastWitnessed.filter { now - $0.value < context.timeouts.operation }
         for partition in lastWitnessed.keys { held.remove(partition) }
         for (index, peer) in context.peers.all.enumerated()
-        where peer.isReportCurrent && !context.peers.isLagging(at: index) && !peer.health.isSilent {
+        where peer.isReportCurrent && !context.peers.isLagging(at: index) && peer.behindSince == nil
+        {
             var reported = peer.report?.heldPartitions ?? PartitionSet()
             reported.formIntersection(partitions(assignedTo: peer.id, context))
-            demotable.formUnion(reported)
+            offered.formUnion(reported)
             if !reported.isEmpty { holders.append(peer.id) }
         }
-        return demotable
     }
 
     /// The partitions of which the current topology makes a member the holder.

@@ -57,7 +57,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Requests the values of the sender's witnesses.
     case valueRequest = 131
     case valueReply = 132
-    /// Asks a holder for a sign of life, before the sender demotes its latest values.
+    /// Asks a holder whether it is up to date, before the sender demotes its latest values.
     case holderProbe = 133
     case holderProbeReply = 134
     /// Notifies an owner that it may have missed writes.

@@ -418,7 +418,8 @@ extension LocalReplica {
     package func beginMaintenance(_ context: NodeContext) {
         evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
         let isCurrent = isInSync && !evictionRole.lacksReads(at: context.now.instant)
-        store.allowDemotion(in: witnessRole.update(isCurrent: isCurrent, store, context))
+        witnessRole.update(isCurrent: isCurrent, store, context)
+        store.restrictDemotion(to: witnessRole.offered)
         store.use(hugePages: !moves.isUnderLoad)
         maintenance.beginCycle(&store, context)
     }
@@ -484,7 +485,9 @@ extension LocalReplica {
         _ = store.evictRecord(of: key, hash, upTo: version)
     }
 
-    func allowDemotion(upTo mark: DemotionMark) { store.allowDemotion(upTo: mark) }
+    func allowDemotion(in partitions: PartitionSet, upTo mark: DemotionMark) {
+        store.allowDemotion(in: partitions, upTo: mark)
+    }
 
     /// Evicts a witness whose value no owner has, and notifies the other owners.
     func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion, _ context: NodeContext) {

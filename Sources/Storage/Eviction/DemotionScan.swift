@@ -28,20 +28,20 @@ struct DemotionScan {
     /// The store's next serial number when no segment was due. A new segment resumes the search.
     private var exhaustedAt: UInt64 = 0
 
-    /// Replaces the partitions. Returns whether any is new, so that all segments are due again
-    /// once its holder has answered.
-    mutating func enable(in new: PartitionSet) -> Bool {
+    /// Replaces the partitions and the mark. Returns whether any partition is new, so that all
+    /// segments are due again.
+    mutating func enable(in new: PartitionSet, upTo newMark: DemotionMark) -> Bool {
         var added = new
         added.subtract(partitions)
         (partitions, isEnabled) = (new, !new.isEmpty)
-        if !added.isEmpty { move(to: .start) }
+        mark = newMark
+        exhaustedAt = 0
         return !added.isEmpty
     }
 
-    mutating func move(to new: DemotionMark) {
-        mark = new
-        current = (0, 0)
-        exhaustedAt = 0
+    mutating func restrict(to allowed: PartitionSet) {
+        partitions.formIntersection(allowed)
+        isEnabled = !partitions.isEmpty
     }
 
     /// Returns the number of the segment with which to continue; nil if all have been scanned.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineReports
 import GrepvineStorage
 
@@ -111,13 +112,24 @@ extension Simulator {
         }
         count("stall of a holder")
         use(&models, duringStallOf: machines[owners[0]])
-        wait(until: "the stall to heal", atMost: 60) { $0.quiescenceBlocker() == nil }
+        // A read may miss until each node has had an answer to its next request for the time.
+        run(until: now + 2 * Self.second)
+        wait(until: "the stall to heal", atMost: 60) {
+            $0.quiescenceBlocker() == nil && !$0.hasSilentMember
+        }
         let reader = addRedisClient(at: machine)
         for model in models {
             send(model.pipeline(for: .get), of: reader)
             wait(until: "the read of \(model.key)", atMost: 20) { _ in reader.pipeline.isEmpty }
             guard reader.replies.first.map(model.isValue) != true else { continue }
             violations.append("a stall has lost the value of \(model.key) (E6)")
+        }
+    }
+
+    private var hasSilentMember: Bool {
+        let nodes = machinesInService.compactMap { $0.process?.node }
+        return nodes.contains { node in
+            nodes.contains { $0 !== node && node.context.isSilent($0.id) }
         }
     }
 
