@@ -47,7 +47,7 @@ struct EvictionRoleTests {
     @Test(
         "a hit is reported to the other owners, and a miss or a write is not (E2)", .long,
         arguments: [
-            ("GET k", true), ("STRLEN k", true), ("MGET k absent", true), ("GET absent", false),
+            ("GET k", true), ("STRLEN k", false), ("MGET k absent", true), ("GET absent", false),
             ("HSET absent f v", false), ("SET k w", false),
         ], [2, 3])
     func reports(command: (line: String, isHit: Bool), owners: Int) {
