@@ -44,6 +44,28 @@ struct DisposableScenarioTests {
         #expect(simulator.checker.violations == [])
     }
 
+    @Test("a node that knows of its removal returns if all others have forgotten it (M7)")
+    func forgottenRemoval() {
+        let simulator = cache(5)
+        let healInformed = simulator.block((0..<3).flatMap { [($0, 3), (3, $0)] })
+        let healUninformed = simulator.separate([4])
+        simulator.awaitMembers(3, on: [0, 1, 2])
+        simulator.apply(healInformed)
+        func asksToJoin() -> Bool {
+            simulator.machines[3].process.map { $0.node.formation.wantsToJoin($0.node.context) }
+                == true
+        }
+        let deadline = simulator.now + 30 * Simulator.second
+        while !asksToJoin(), simulator.now < deadline {
+            simulator.run(until: simulator.now + Simulator.second / 10_000)
+        }
+        #expect(asksToJoin())
+        simulator.restart([0, 1, 2])
+        simulator.apply(healUninformed)
+        simulator.awaitMembers(5, on: Array(0..<5))
+        #expect(simulator.write(1, at: 3))
+    }
+
     /// Writes 1 to the key, cuts off enough of its owners to leave no quorum, waits until the
     /// others have removed them, and writes 2.
     private func removeOwners(in simulator: Simulator) throws -> (removed: [Int], others: [Int]) {

@@ -17,6 +17,8 @@ package struct ClusterFormation {
     private var lastPullAt: [NodeID: Instant] = [:]
     /// The topology of a cluster that was formed without this node.
     private var foreignTopology: Topology?
+    /// When a peer has last sent `foreignTopology`.
+    private var foreignTopologySeenAt = Instant.start
     /// The cluster that this node has given up for a larger one, and ignores for a while because
     /// its other members still list this node.
     package var abandonedCluster: (id: NodeID, until: Instant)?
@@ -215,7 +217,7 @@ extension ClusterFormation {
             }
             guard new.epoch > current.epoch else { return false }
         } else if let known = foreignTopology, known.clusterID == new.clusterID,
-            known.epoch > new.epoch
+            known.epoch > new.epoch, !isForgotten(known, context)
         {
             // A member that lags behind may still list this node, which has left since.
             return false
@@ -237,6 +239,18 @@ extension ClusterFormation {
             return false
         }
         return true
+    }
+
+    /// Whether all members of `foreignTopology` have restarted, and taken an earlier epoch from a
+    /// node that had missed the later ones. Their gossip may lag, but their replies do not.
+    private func isForgotten(_ known: Topology, _ context: NodeContext) -> Bool {
+        guard foreignTopologySeenAt + Self.seedGracePeriod <= context.now.instant else {
+            return false
+        }
+        return known.members.allSatisfy { member in
+            guard let seen = context.gossip.member(member.id) else { return false }
+            return seen.liveness == .alive && seen.metadata.topologyEpoch < known.epoch
+        }
     }
 
     /// Handles a removal that happened while this node was away. A disposable node joins again. Any
@@ -419,6 +433,7 @@ extension ClusterFormation {
                 || cluster.members.contains(where: { names.contains($0.name) })
         else { return }
         foreignTopology = cluster
+        foreignTopologySeenAt = context.now.instant
         // Probe the members that gossip has not heard from, so that a live one is not mistaken for
         // dead.
         context.updateGossip {
