@@ -32,7 +32,8 @@ struct WitnessScenarioTests {
     @Test("the values written just after a holder was cut off keep their copies (E6)")
     func writesAfterCut() throws {
         let cache = try WitnessScenario()
-        let (simulator, holder) = (cache.simulator, cache.holder.index)
+        let simulator = cache.simulator
+        let holder = cache.holder.index
         let others = simulator.machinesInService.filter { $0.index != holder }
         _ = simulator.block(others.flatMap { [($0.index, holder), (holder, $0.index)] })
         let keys = (0..<200).map { GrepvineKey("late\($0)") }
@@ -57,7 +58,8 @@ struct WitnessScenarioTests {
     @Test("no value is demoted in a partition whose holder is behind (E6)")
     func holderBehind() throws {
         let cache = try WitnessScenario()
-        let (simulator, holder) = (cache.simulator, cache.holder)
+        let simulator = cache.simulator
+        let holder = cache.holder
         let others = simulator.machinesInService.filter { $0.index != holder.index }
         let demotable = { others[0].process?.node.store.demotablePartitions ?? PartitionSet() }
         let partition = Partition(of: cache.held[0])
