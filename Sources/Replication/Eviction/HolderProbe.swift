@@ -11,7 +11,7 @@ package struct HolderProbe {
     private struct Round {
         let id: UInt64
         let sentAt: Instant
-        /// What the store had when the requests were sent.
+        /// The position of the store when the requests were sent.
         let mark: DemotionMark
         var unanswered: [NodeID]
         var confirmed = PartitionSet()

@@ -10,8 +10,9 @@ struct WitnessRole {
     private var lastWitnessed: [Partition: Instant] = [:]
     /// The partitions that this node holds, in which the other owners may demote values.
     private(set) var held = PartitionSet()
-    /// The healthy peers that report to hold partitions, and those partitions.
+    /// The healthy peers that report to hold partitions.
     private(set) var holders: [NodeID] = []
+    /// The partitions that `holders` report to hold.
     private(set) var offered = PartitionSet()
     /// The keys of witnesses that have become popular, and wait for the `ValueRestorer`.
     private var popular: Set<GrepvineKey> = []

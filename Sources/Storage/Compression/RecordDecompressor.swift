@@ -5,8 +5,8 @@ import GrepvineDistCore
 package final class RecordDecompressor {
     private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
 
-    /// The record in the buffer, if it is a large string. Commands such as `GETBIT` read one of
-    /// those many times in a row.
+    /// The record in the buffer, if it is a large string. Commands such as `GETBIT` often read the
+    /// same string repeatedly.
     private var largeString: RecordView?
 
     private static let maxIdleBytes = 64 << 10
