@@ -64,6 +64,10 @@ def all_parts(commit):
         parts[f"seeds-{index + 1}"] = Part(
             f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" --seeds {seeds}',
             r"^seeds \S+$|(?<=; )\d+ failed$", is_detached=True)
+    seeds = f"{base + 1}..{base + SEEDS_PER_PART}"
+    parts["second-cluster"] = Part(
+        f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" --second-cluster --seeds {seeds}',
+        r"^seeds \S+$|(?<=; )\d+ failed$", is_detached=True)
     seeds = f"{base + 1}..{base + SCHEDULES}"
     parts["schedules"] = Part(
         f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" explore --seeds {seeds}',

@@ -89,7 +89,7 @@ public final class GrepvineServer: @unchecked Sendable {
     var peerArrivals: [NodeID: PeerArrival] = [:]
     /// Injects faults into peer traffic; nil without `--enable-chaos`.
     var faultFilter: FaultFilter?
-    var gossipHosts = HostCache()
+    var addressBook = AddressBook()
     var dirtySessions: [ServerSession] = []
     /// Whether a session processed more input while output was being flushed.
     private var hasResumed = false
@@ -700,6 +700,7 @@ extension GrepvineServer {
         case .keyring(let effect): perform(effect)
         case .peers(let peers): updatePeers(peers)
         case .dial(let peer): dial(peer)
+        case .peerSource(let source, let advertised): recordSource(source, of: advertised)
         case .reconnect(let peer):
             if let session = links[peer]?.session { closeSession(session) }
         case .search(let task):

@@ -209,6 +209,30 @@ extension ClusterTests {
             }
         }
 
+        @Test("a cache beside a stranger at its seed keeps serving, and names both (P5)")
+        func stranger() async throws {
+            try await ProcessCluster.run(arguments: ["--eviction", "s3fifo"]) { cluster in
+                try #require(try cluster.redis(0).call("SET", "k", "v") == .ok)
+                cluster.kill9(2)
+                let seed = cluster.plans[2].address
+                cluster.plans[2].name = "stray"
+                cluster.plans[2].arguments = ["--eviction", "s3fifo"]
+                try cluster.start(2)
+                try await eventually("the log names the stranger and the seed") {
+                    Self.warnings(cluster.log(0)).contains {
+                        $0.contains("second-cluster") && $0.contains("stray")
+                            && $0.contains("\"seed\":\"\(seed)\"")
+                    }
+                }
+                let status = try await ServerProcess.run(
+                    ServerProcess.binary, ["status", "--server", "\(cluster.plans[2].address)"])
+                #expect(status.code == 1 && status.output.contains("second cluster"))
+                for index in 0..<3 { #expect(try cluster.http(index, "/readyz").status == 200) }
+                #expect(try cluster.redis(0).call("GET", "k").text == "v")
+                #expect(try cluster.redis(2).call("GET", "k").text == nil)
+            }
+        }
+
         private static func warnings(_ log: String) -> [Substring] {
             log.split(separator: "\n").filter { $0.contains("\"level\":\"warning\"") }
         }

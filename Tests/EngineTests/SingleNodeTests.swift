@@ -90,7 +90,9 @@ struct SingleNodeTests {
         }
         let accepted = [
             HandshakeHello(role: .client, cluster: "", name: "tool"),
-            HandshakeHello(role: .node, cluster: "apples", node: other, name: "n2"),
+            HandshakeHello(
+                role: .node, cluster: "apples", clusterID: test.node.topology?.clusterID,
+                node: other, name: "n2"),
         ]
         for hello in accepted {
             guard case .success = test.node.handleHello(hello, from: "x") else {

@@ -59,6 +59,7 @@ final class ClusterModeFixture {
         var metadata = MemberMetadata()
         metadata.respPort = respPort
         metadata.extra = extra
+        metadata.clusterID = test.node.gossip.clusterID
         var other = Membership(
             identity: MemberIdentity(id: Self.ids[index], bootEpoch: bootEpoch),
             name: "n\(index + 1)",

@@ -1,8 +1,8 @@
 import GrepvineDistCore
-import GrepvineGossip
 import GrepvineTransport
 
 @testable import GrepvineEngine
+@testable import GrepvineGossip
 @testable import GrepvineReplication
 @testable import GrepvineServices
 @testable import NodeTestSupport
@@ -73,9 +73,13 @@ enum GossipTarget: FuzzTarget {
             .relayedAck(nonce: 4, healthy: true), .pull(nonce: 5, after: nil), .reject,
             .duplicateNode(nonce: 1, established: true, firstBootEpoch: 1),
         ]
+        var stranger = GossipSender()
+        stranger.clusterID = NodeID(high: 8, low: 8)
+        let summary = GossipMessage.summary(nonce: nil, ClusterSummary(name: "n1", size: 3))
         let others =
             streams.map { [Framing.stream.rawValue] + $0.wireBytes }
             + messages.map { [Framing.encrypted.rawValue] + GossipSender().body($0) }
+            + [[Framing.encrypted.rawValue] + stranger.body(summary)]
             + [[Framing.none.rawValue] + GossipSender().ping]
         return [FuzzInput.seed(200, recorded)] + recorded.map { FuzzInput.seed(0, [$0]) }
             + others.map { FuzzInput.seed(0, recorded.prefix(3) + [$0]) }

@@ -25,6 +25,8 @@ struct CodecTests {
         metadata.topologyDigest = .max
         metadata.clusterID = NodeID(high: 3, low: 4)
         metadata.viewDigest = 77
+        metadata.seedDigest = 78
+        metadata.rival = RivalCluster(id: NodeID(high: 5, low: 6), size: 7, isDisposable: true)
         metadata.recovering = 1024
         metadata.maxProtocolVersion = 2
         metadata.extra = [1, 2, 3]
@@ -57,6 +59,7 @@ struct CodecTests {
             .pull(nonce: 6, after: NodeID(high: 1, low: 2)), .table(nonce: 7, next: nil),
             .table(nonce: 8, next: NodeID(high: 5, low: 5)), .reject, .nack(nonce: 9),
             .duplicateNode(nonce: 10, established: true, firstBootEpoch: 4),
+            .summary(nonce: 11, ClusterSummary(name: "rose", size: 3, epoch: 9, seedDigest: 78)),
         ]
         let broadcast = GossipBroadcast(
             origin: MemberIdentity(id: NodeID(high: 1, low: 1), bootEpoch: 2),
@@ -65,7 +68,8 @@ struct CodecTests {
             payload: [UInt8](repeating: 200, count: GossipLimit.maxBroadcastSize))
         return messages.enumerated().map { index, message in
             GossipDatagram(
-                sender: MemberIdentity(id: TestNetwork.id(7), bootEpoch: 1), message: message,
+                sender: MemberIdentity(id: TestNetwork.id(7), bootEpoch: 1),
+                clusterID: TestNetwork.clusterID, message: message,
                 updates: Array(updates.prefix(index % 4)),
                 broadcasts: index % 2 == 0 ? [] : [broadcast])
         }

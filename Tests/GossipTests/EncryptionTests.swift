@@ -106,15 +106,15 @@ struct EncryptionTests {
             MemberIdentity(id: NodeID(high: 0, low: number), bootEpoch: 1)
         }
         for number in UInt64(1)...3 {
-            #expect(windows.admit(sender(number), GossipNonce(1)) == .fresh)
+            #expect(windows.admit(sender(number), in: NodeID.none, GossipNonce(1)) == .fresh)
         }
-        #expect(windows.admit(sender(1), GossipNonce(2)) == .fresh)
+        #expect(windows.admit(sender(1), in: NodeID.none, GossipNonce(2)) == .fresh)
         // A replayed datagram does not refresh its sender's entry.
-        #expect(windows.admit(sender(2), GossipNonce(1)) == .replayed)
-        #expect(windows.admit(sender(4), GossipNonce(1)) == .fresh)
+        #expect(windows.admit(sender(2), in: NodeID.none, GossipNonce(1)) == .replayed)
+        #expect(windows.admit(sender(4), in: NodeID.none, GossipNonce(1)) == .fresh)
         #expect(windows.count == 3)
-        #expect(windows.admit(sender(1), GossipNonce(2)) == .replayed)
-        #expect(windows.admit(sender(3), GossipNonce(1)) == .replayed)
-        #expect(windows.admit(sender(2), GossipNonce(1)) == .fresh)
+        #expect(windows.admit(sender(1), in: NodeID.none, GossipNonce(2)) == .replayed)
+        #expect(windows.admit(sender(3), in: NodeID.none, GossipNonce(1)) == .replayed)
+        #expect(windows.admit(sender(2), in: NodeID.none, GossipNonce(1)) == .fresh)
     }
 }

@@ -73,7 +73,7 @@ struct HealingTests {
     func protocols() {
         var network = TestNetwork(seed: 5)
         for (index, range) in [(1, 3), (2, 4), (1, 2)].enumerated() {
-            var metadata = MemberMetadata()
+            var metadata = TestNetwork.metadata
             (metadata.minProtocolVersion, metadata.maxProtocolVersion) = (
                 UInt16(range.0), UInt16(range.1)
             )

@@ -12,7 +12,7 @@ struct HeartbeatTests {
             sender: NodeID(high: .max, low: 1), nonce: .max, target: .max, digest: 0x0102_0304),
         .ping(
             sender: NodeID(high: 1, low: 2), nonce: 7,
-            target: Heartbeat.shortID(of: NodeID(high: 1, low: 1)), digest: 0),
+            target: Heartbeat.shortID(of: NodeID(high: 1, low: 1), in: .none), digest: 0),
         .ack(nonce: 1, digest: .max), .ack(nonce: .max, digest: 0),
     ]
 
@@ -73,7 +73,8 @@ struct HeartbeatTests {
         for (target, replyCount) in [(0, 1), (1, 0), (5, 0)] {
             let ping = Heartbeat.ping(
                 sender: TestNetwork.id(1), nonce: 77,
-                target: Heartbeat.shortID(of: TestNetwork.id(target)), digest: 0)
+                target: Heartbeat.shortID(of: TestNetwork.id(target), in: TestNetwork.clusterID),
+                digest: 0)
             network.with(0) { node, now, effects in
                 node.receive(
                     envelope.wrap(ping), from: TestNetwork.address(1), now: now, into: &effects)

@@ -96,6 +96,7 @@ func encoded(
     writer.write(TestNetwork.id(sender).high)
     writer.write(TestNetwork.id(sender).low)
     writer.write(bootEpoch)
+    TestNetwork.clusterID.write(to: &writer)
     message.write(to: &writer)
     writer.write(UInt8(updates.count))
     for update in updates { update.write(to: &writer) }

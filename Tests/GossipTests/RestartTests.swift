@@ -14,7 +14,7 @@ struct RestartTests {
         network.crash(1)
         if !isQuick { network.run(for: .seconds(30)) }
         network.clearEvents()
-        var metadata = MemberMetadata()
+        var metadata = TestNetwork.metadata
         metadata.respPort = 6380
         network.start(1, seeds: [0], bootEpoch: 2, metadata: metadata)
         let back = network.run(until: .seconds(5)) { network in

@@ -37,7 +37,7 @@ struct SteadyStateTests {
         var network = TestNetwork(seed: UInt64(count))
         network.form(count)
         network.run(for: .seconds(20))
-        var metadata = MemberMetadata()
+        var metadata = TestNetwork.metadata
         for round in 1...3 {
             metadata.topologyEpoch = UInt64(round)
             network.with(count - 1) { [metadata] node, now, _ in
@@ -62,7 +62,7 @@ struct SteadyStateTests {
         network.form(6)
         network.run(for: .seconds(20))
         network.faults.loss = 0.9
-        var metadata = MemberMetadata()
+        var metadata = TestNetwork.metadata
         metadata.viewDigest = 42
         network.with(0) { [metadata] node, now, _ in node.update(metadata: metadata, now: now) }
         network.run(for: .seconds(2))

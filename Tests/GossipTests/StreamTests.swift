@@ -80,6 +80,6 @@ struct StreamTests {
         MembershipUpdate(
             id: TestNetwork.id(index), name: "node\(index)", address: TestNetwork.address(index),
             state: MemberState(bootEpoch: 1, incarnation: incarnation, liveness: .alive),
-            versionedMetadata: VersionedMetadata(version: 1, metadata: MemberMetadata()))
+            versionedMetadata: VersionedMetadata(version: 1, metadata: TestNetwork.metadata))
     }
 }

@@ -40,6 +40,8 @@ struct TestNetwork {
     var hasStreams = false
     /// Simulated DNS: maps a host name to node indexes.
     var names: [String: [Int]] = [:]
+    /// Simulated load balancers: maps the index of an address to the node that gets its datagrams.
+    var forwards: [Int: Int] = [:]
     /// A running hash of all deliveries and membership events, used to compare two runs.
     private(set) var trace: UInt64 = 0
     private var paused: Set<Int> = []
@@ -56,6 +58,15 @@ struct TestNetwork {
         self.configuration = configuration
     }
 
+    static let clusterID = NodeID(high: 3, low: 4)
+
+    /// The metadata of a node that has the topology of the usual cluster.
+    static var metadata: MemberMetadata {
+        var metadata = MemberMetadata()
+        metadata.clusterID = clusterID
+        return metadata
+    }
+
     static func id(_ index: Int) -> NodeID {
         NodeID(high: UInt64(index) &* 0x9e37_79b9_7f4a_7c15, low: UInt64(index))
     }
@@ -68,7 +79,7 @@ struct TestNetwork {
 extension TestNetwork {
     mutating func start(
         _ index: Int, seeds: [Int], bootEpoch: UInt64 = 1, cluster: String = "test",
-        metadata: MemberMetadata = MemberMetadata(), identity: Int? = nil,
+        metadata: MemberMetadata = Self.metadata, identity: Int? = nil,
         remembered: [MembershipUpdate] = []
     ) {
         var node = Membership(
@@ -173,7 +184,8 @@ extension TestNetwork {
             return
         }
         sent += 1
-        let target = Int(address.port) - 7000
+        let addressee = Int(address.port) - 7000
+        let target = forwards[addressee] ?? addressee
         let copies = Double.random(in: 0..<1, using: &generator) < faults.duplication ? 2 : 1
         for _ in 0..<copies {
             let delay = Int64.random(in: faults.delay, using: &generator)

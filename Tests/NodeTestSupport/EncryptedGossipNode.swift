@@ -98,6 +98,7 @@ struct GossipSender {
     let vault: KeyVault
     let cluster: String
     var bootEpoch: UInt64 = 50
+    var clusterID = NodeID.none
 
     init(key: UInt8 = 1, cluster: String = "grepvine", nonce: UInt128 = 5000) {
         self.cluster = cluster
@@ -112,6 +113,7 @@ struct GossipSender {
         writer.write(Self.id.high)
         writer.write(Self.id.low)
         writer.write(bootEpoch)
+        clusterID.write(to: &writer)
         message.write(to: &writer)
         writer.write(UInt8(0))
         writer.write(UInt8(0))

@@ -3,14 +3,16 @@ import GrepvineEngine
 package import GrepvineReplication
 import GrepvineStorage
 
-/// Options for a simulation run. Only `recordsSpans`, which splits batch frames, and
-/// `plantedBug`, a deliberate bug that the checks should catch, change what happens for a seed.
+/// Options for a simulation run. All but `keepsTrace` change what happens for a seed:
+/// `recordsSpans` splits batch frames, and `plantedBug` is a bug that the checks should catch.
 package struct SimulationOptions: Sendable {
     package var plantedBug: NodeConfiguration.PlantedBug?
     /// Whether to record a readable log of the run.
     package var keepsTrace = false
     /// Whether the nodes trace all requests of Redis and direct clients, and their background work.
     package var recordsSpans = false
+    /// Whether every seed gives a `DeploymentRun`.
+    package var runsDeployments = false
 
     package init() {}
 }
@@ -52,9 +54,15 @@ package enum Simulation {
     package static func run(
         seed: UInt64, options: SimulationOptions = SimulationOptions()
     ) -> SimulationReport {
-        let plan = SimulationPlan(seed: seed)
-        let simulator = Simulator(plan, options: options) { _ in }
-        simulator.runAll()
+        let simulator: Simulator
+        if options.runsDeployments {
+            let run = DeploymentRun(seed: seed, options: options)
+            simulator = run.simulator
+            simulator.invariants.observing(run.run)
+        } else {
+            simulator = Simulator(SimulationPlan(seed: seed), options: options) { _ in }
+            simulator.runAll()
+        }
         var violations = simulator.checker.violations + simulator.violations
         let broken = simulator.invariants.first
         if simulator.invariants.hasEndedRun, let broken {

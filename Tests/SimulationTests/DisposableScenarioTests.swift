@@ -248,6 +248,45 @@ struct DisposableScenarioTests {
         #expect(resets ?? .max <= Partition.count)
     }
 
+    @Test(
+        "a member that accepts no connection is removed, and joins again later (S4)",
+        arguments: [3, 5])
+    func closedPort(_ nodes: Int) {
+        let simulator = cache(nodes)
+        #expect(simulator.write(1, at: 1))
+        // The first member of the council would usually decide.
+        let first = simulator.machines[0].process?.node.topology?.council[0]
+        let closed = first.flatMap(simulator.machine)?.index ?? 0
+        let others = (0..<nodes).filter { $0 != closed }
+        simulator.refuseConnections(at: closed)
+        simulator.awaitMembers(nodes - 1, on: others)
+        #expect(simulator.machines[closed].process?.node.notReadyReason != nil)
+        #expect(simulator.write(2, at: others[0]))
+        #expect(simulator.read(at: closed) == "error")
+        simulator.machines[closed].acceptsConnections = true
+        simulator.awaitMembers(nodes, on: Array(0..<nodes))
+        #expect(simulator.read(at: closed) == "[2]")
+    }
+
+    @Test("a member that only a minority of the council cannot reach is reported, and stays (S4)")
+    func partlyClosedPort() {
+        let simulator = cache(5)
+        let council = simulator.machines[0].process?.node.topology?.council ?? []
+        let machines = council.compactMap(simulator.machine)
+        // The other connections stay open.
+        machines[4].acceptsConnections = false
+        for connection in simulator.connections
+        where connection.callee.machine == machines[4].index
+            && machines[..<2].contains(where: { $0.index == connection.caller.machine })
+        {
+            simulator.sever(connection)
+        }
+        simulator.run(until: simulator.now + 30 * Simulator.second)
+        #expect(machines.map { $0.process?.node.topology?.members.count } == [5, 5, 5, 5, 5])
+        let problems = machines.map { $0.process?.node.health.problem?.contains("TCP") == true }
+        #expect(problems == [true, true, false, false, false])
+    }
+
     @Test("with the quorum any, both sides continue, and the larger one keeps its data")
     func anyQuorum() {
         let simulator = cache(3) { $1.rebalance.autoRemoveQuorum = .any }
@@ -304,6 +343,11 @@ extension Simulator {
     fileprivate func separate(_ side: [Int]) -> FaultScheduleState.HealAction {
         let others = machines.indices.filter { !side.contains($0) }
         return block(side.flatMap { one in others.flatMap { [(one, $0), ($0, one)] } })
+    }
+
+    fileprivate func refuseConnections(at index: Int) {
+        machines[index].acceptsConnections = false
+        for connection in connections where connection.callee.machine == index { sever(connection) }
     }
 
     fileprivate func restart(_ indexes: [Int]) {

@@ -11,7 +11,7 @@ struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
                             [--topology-changes] [--followers] [--spans] [--power-failures]
-                            [--caches]
+                            [--caches] [--second-cluster]
                grepvine-sim explore [--seeds A..B | --replay] [--jobs N] [--help]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
@@ -30,6 +30,7 @@ struct Arguments: Sendable {
     private(set) var requiresPowerFailures = false
     /// Whether to skip the seeds whose policy is not `s3fifo`.
     private(set) var requiresCache = false
+    private(set) var runsDeployments = false
     private(set) var recordsSpans = false
     private(set) var isVerbose = false
     private(set) var isHelp = false
@@ -45,6 +46,7 @@ struct Arguments: Sendable {
             case "--followers": requiresFollowers = true
             case "--power-failures": requiresPowerFailures = true
             case "--caches": requiresCache = true
+            case "--second-cluster": runsDeployments = true
             case "--spans": recordsSpans = true
             case "--verbose", "-v": isVerbose = true
             case "--help", "-h": isHelp = true
@@ -127,6 +129,7 @@ struct Arguments: Sendable {
               --followers         run only the seeds in which clients follow changes
               --power-failures    run only the seeds that lose unsynced writes
               --caches            run only the seeds with the policy s3fifo
+              --second-cluster    simulate nodes that meet a second cluster of the same name
               --spans             trace all requests, and check the spans
               --verbose           print the trace of every run
 

@@ -26,6 +26,7 @@ struct SimulationRunner {
         var options = SimulationOptions()
         options.plantedBug = arguments.plantedBug
         options.recordsSpans = arguments.recordsSpans
+        options.runsDeployments = arguments.runsDeployments
         options.keepsTrace = keepsTrace
         return options
     }
@@ -91,7 +92,8 @@ struct SimulationRunner {
     private func replayCommand(_ seed: UInt64) -> String {
         let bug = arguments.plantedBug.map { " --planted-bug \($0.rawValue)" } ?? ""
         let spans = arguments.recordsSpans ? " --spans" : ""
-        return "grepvine-sim --seed \(seed)\(bug)\(spans)"
+        let kind = arguments.runsDeployments ? " --second-cluster" : ""
+        return "grepvine-sim --seed \(seed)\(kind)\(bug)\(spans)"
     }
 
     private func summarize() {

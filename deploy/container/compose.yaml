@@ -23,6 +23,8 @@ x-node: &node
   stop_grace_period: 60s
 
 x-settings: &settings
+  # Give each deployment a name of its own, before its first start.
+  GREPVINE_CLUSTER: compose-example
   GREPVINE_SEEDS: a,b,c
   GREPVINE_EXPECT: "3"
   GREPVINE_TLS_DIR: /certs

@@ -61,6 +61,8 @@ spec:
           args:
             - serve
             - --name=$(POD_NAME)
+            # Pods of other namespaces inherit IP addresses, and must not be taken for members.
+            - --cluster=$(POD_NAMESPACE)
             - --listen=0.0.0.0
             # The name outlasts the pod's IP address, and a wildcard certificate covers it.
             - --advertise=$(POD_NAME).$(NODES_DOMAIN)

@@ -16,8 +16,8 @@ extension ClientEventLoop {
             return connect(link, inProcess: node)
         }
         if let numeric = SocketAddress(link.address) {
-            link.remainingAddresses = [numeric]
-            return open(link)
+            link.knownAddresses = [numeric]
+            return openKnownAddresses(of: link, otherwise: "the address is invalid")
         }
         link.state = .resolving
         let (address, token, resolutions) = (link.address, link.token, resolutions)
@@ -25,22 +25,33 @@ extension ClientEventLoop {
             let result = Result { () throws(SocketError) in try Resolver.resolve(address) }
             _ = resolutions.post(DNSResolution(token: token, result: result))
         }
-        if !isStarted { fail(link, Self.unreachable(link, "cannot start a DNS resolver thread")) }
+        if !isStarted {
+            openKnownAddresses(of: link, otherwise: "cannot start a DNS resolver thread")
+        }
     }
 
     func handleResolution(_ resolution: DNSResolution) {
         guard let link = linksByToken[resolution.token], link.state == .resolving else { return }
         switch resolution.result {
         case .success(let addresses):
-            link.remainingAddresses = addresses
-            open(link)
-        case .failure(let error): fail(link, Self.unreachable(link, "\(error)"))
+            // The address that has worked comes first, unless the name no longer leads there.
+            let last = link.knownAddresses.first
+            link.knownAddresses = addresses.filter { $0 == last } + addresses.filter { $0 != last }
+            openKnownAddresses(of: link, otherwise: "the host name resolved to no address")
+        case .failure(let error): openKnownAddresses(of: link, otherwise: "\(error)")
         }
     }
 
-    /// Starts connecting to the host's next resolved address, and fails the link if none is left.
-    private func open(_ link: NodeLink) {
-        var reason = "the host name resolved to no address"
+    private func openKnownAddresses(of link: NodeLink, otherwise reason: String) {
+        link.remainingAddresses = link.knownAddresses
+        open(link, after: Self.unreachable(link, reason))
+    }
+
+    /// Starts connecting to the host's next address. Fails the link if none is left, with
+    /// `failure` unless there is a later one.
+    private func open(_ link: NodeLink, after failure: GrepvineError) {
+        var failure = failure
+        closeSocket(link)
         while !link.remainingAddresses.isEmpty {
             let peer = link.remainingAddresses.removeFirst()
             do throws(SocketError) {
@@ -51,12 +62,15 @@ extension ClientEventLoop {
                 link.interest = .write
                 link.connection = connection
                 link.state = .connecting
-                return
+                // An address that drops packets must leave time for the next one.
+                let share = link.remainingAddresses.isEmpty ? 1 : 2
+                link.attemptDeadline = now + configuration.connectTimeout / share
+                return wake(at: link.attemptDeadline)
             } catch {
-                reason = "\(error)"
+                failure = Self.unreachable(link, "\(error)")
             }
         }
-        fail(link, Self.unreachable(link, reason))
+        fail(link, failure)
     }
 
     func handle(_ readiness: PollEvent) {
@@ -80,15 +94,12 @@ extension ClientEventLoop {
             try connection.finishConnecting()
             tls?.start(on: connection, to: link.address, at: now)
             link.state = .handshaking
-            link.remainingAddresses = []
+            if !link.remainingAddresses.isEmpty {
+                link.attemptDeadline = now + configuration.connectTimeout
+            }
             sendHello(link, connection)
         } catch {
-            closeSocket(link)
-            if link.remainingAddresses.isEmpty {
-                fail(link, Self.unreachable(link, "\(error)"))
-            } else {
-                open(link)
-            }
+            fail(link, Self.unreachable(link, "\(error)"))
         }
     }
 
@@ -96,7 +107,11 @@ extension ClientEventLoop {
     func handleTimer(_ link: NodeLink) {
         switch link.state {
         case .idle: connect(link)
-        case .resolving, .connecting, .handshaking:
+        case .resolving:
+            let reason =
+                "the lookup of the host name timed out after \(configuration.connectTimeout)"
+            openKnownAddresses(of: link, otherwise: reason)
+        case .connecting, .handshaking:
             // A node delays its answer after repeated failed logins.
             if link.state == .handshaking, let last = link.lastFailure,
                 last.code == .unauthenticated
@@ -113,8 +128,13 @@ extension ClientEventLoop {
     }
 
     /// Closes a failed connection or attempt and starts its backoff. Its calls are rerouted if that
-    /// is safe.
+    /// is safe. An attempt first goes on to the host's next address, unless the login has failed.
     func fail(_ link: NodeLink, _ failure: GrepvineError) {
+        if link.state == .handshaking { link.handshakeFailure = failure }
+        if !link.remainingAddresses.isEmpty, failure.code != .unauthenticated {
+            return open(link, after: failure)
+        }
+        let failure = link.handshakeFailure ?? failure
         instruments?.failing(link, failure)
         let wasReady = link.state == .ready
         let sent = link.inFlight.sorted { $0.key < $1.key }
@@ -165,6 +185,7 @@ extension ClientEventLoop {
         link.node = nil
         link.attemptDeadline = .distantFuture
         link.remainingAddresses = []
+        link.handshakeFailure = nil
         link.queue = []
         (link.inFlight, link.polls) = ([:], [])
         link.writes.removeAll()
@@ -422,6 +443,7 @@ extension ClientEventLoop {
         if let failure = handshakeFailure(for: welcome, from: link) { return fail(link, failure) }
         instruments?.connected(to: link.address, welcome)
         link.state = .ready
+        link.recordWorkingAddress()
         link.attemptDeadline = .distantFuture
         link.failures = 0
         link.lastFailure = nil

@@ -28,8 +28,12 @@ final class NodeLink {
     var token: UInt64 = 0
     @safe var connection: Connection?
     var interest: PollInterest = []
-    /// The host's other resolved addresses, to try if the current one fails.
+    /// The host's addresses as of the last lookup that has succeeded, in the order of their use.
+    var knownAddresses: [SocketAddress] = []
+    /// Those that the current attempt has yet to try.
     var remainingAddresses: [SocketAddress] = []
+    /// The last failed handshake of this attempt, which says more than a closed port after it.
+    var handshakeFailure: GrepvineError?
     /// The time at which the current connection attempt times out.
     var attemptDeadline = Instant.distantFuture
     var retryAt = Instant.start
@@ -80,6 +84,16 @@ final class NodeLink {
     var tracking: LinkTracking?
 
     init(_ address: GrepvineAddress) { self.address = address }
+
+    /// Ends the attempt, and moves the address of its connection to the front.
+    func recordWorkingAddress() {
+        remainingAddresses = []
+        handshakeFailure = nil
+        guard let index = knownAddresses.firstIndex(where: { $0 == connection?.peer }) else {
+            return
+        }
+        knownAddresses.insert(knownAddresses.remove(at: index), at: 0)
+    }
 
     var load: Int { queue.count + inFlight.count - polls.count + pendingFanOutCount }
 

@@ -25,3 +25,8 @@ extension UInt64 {
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }
+
+extension NodeID {
+    /// The all-zero ID. A node that has not joined a cluster gossips it as its cluster ID.
+    package static let none = NodeID(high: 0, low: 0)
+}

@@ -87,7 +87,9 @@ extension JournalService: NodeComponent {}
 extension MemberReporter: NodeComponent {}
 extension KeyringSync: NodeComponent {}
 extension PubSub: NodeComponent {}
-extension ClusterFormation: NodeComponent {}
+extension ClusterFormation: NodeComponent {
+    mutating func tick(_ context: NodeContext, _ replica: LocalReplica) { chooseCluster(context) }
+}
 extension TopologyRegister: NodeComponent {}
 extension SplitBrainResolver: NodeComponent {}
 extension ReplicaRecovery: NodeComponent {}

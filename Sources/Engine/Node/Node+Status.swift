@@ -29,12 +29,12 @@ extension Node {
         let behind = replica.partitions.behindCount
         let condition =
             notReadyReason.map { "not ready: \($0)" } ?? problem
-            ?? clockSync.connectivityWarning(context)
+            ?? context.connectionProblem ?? clockSync.connectivityWarning(context)
             ?? (behind > 0
                 ? "catching up: \(behind.counted("partition")) may be missing writes" : nil)
             ?? context.locationProblem
         health.problem =
-            context.secondClusterWarning ?? SettingsComparison(context)?.problem ?? condition
+            splitBrain.warning(context) ?? SettingsComparison(context)?.problem ?? condition
         return health
     }
 

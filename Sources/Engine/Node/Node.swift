@@ -85,7 +85,7 @@ package final class Node {
     var register: TopologyRegister
     /// Plans the changes of members and owners, and advances them.
     var rebalancer = Rebalancer()
-    /// Defers to a larger cluster of the same name (rule P5).
+    /// Reports other clusters of the same name, and defers to a larger half of this one (rule P5).
     var splitBrain = SplitBrainResolver()
     /// Applies encryption and replay checks to incoming gossip (rule S6).
     package internal(set) var gossipFilter: GossipFilter
@@ -128,12 +128,13 @@ package final class Node {
         recovery = ReplicaRecovery(previousBootDeadline: previousBootDeadline)
         register = TopologyRegister(previousBootDeadline: previousBootDeadline)
         let firstID = generator.next() >> 8
-        let gossip = Membership(
+        var gossip = Membership(
             identity: MemberIdentity(id: state.id, bootEpoch: state.bootEpoch),
             name: configuration.name, address: configuration.address,
             cluster: configuration.cluster, metadata: MemberMetadata(),
             configuration: configuration.gossip, seeds: configuration.seeds,
             seed: generator.next(), isEncrypted: configuration.gossipEncryption.encrypts)
+        gossip.addedSeeds = configuration.addedSeeds
         context = NodeContext(
             configuration: configuration, state: state, gossip: gossip, firstID: firstID, now: now)
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
@@ -566,6 +567,7 @@ extension Node {
         var effects: [GossipEffect] = []
         context.updateGossip { step(&$0, $1, &effects) }
         var changed = false
+        var hasSeenStranger = false
         for effect in effects {
             switch effect {
             case .send(let bytes, let address):
@@ -573,6 +575,9 @@ extension Node {
             case .changed(let event):
                 changed = true
                 context.handleMemberEvent(event)
+            case .strangerSeen: hasSeenStranger = true
+            case .sourceChanged(let advertised, let source):
+                context.perform(.peerSource(source, advertised: advertised))
             case .rejected(let rejection): gossipFilter.log(rejection, context)
             case .bootEpochBehind(let known):
                 guard known >= context.bootEpoch else { break }
@@ -589,6 +594,7 @@ extension Node {
             case .displaced(let address): context.haltAsDuplicate(of: address)
             }
         }
+        if hasSeenStranger { formation.chooseCluster(context) }
         if changed { membersChanged() }
     }
 
@@ -683,8 +689,9 @@ extension Node {
         let next = restarting(as: PersistedNodeState(id: id, bootEpoch: context.bootEpoch + 1))
         next.context.reconfigure { $0.seeds = seeds }
         next.formation.temporarySeeds = added
-        if splitBrain.problem != nil, let abandoned = topology?.clusterID {
-            next.formation.abandonedCluster = (abandoned, context.now.instant + .seconds(30))
+        if next.topology == nil, let cluster = splitBrain.rival?.id ?? topology?.clusterID {
+            next.formation.follow(cluster, next.context)
+            next.formation.updateMetadata(next.context, next.replica)
         }
         return next
     }

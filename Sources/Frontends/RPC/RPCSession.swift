@@ -276,9 +276,10 @@ package struct RPCSession {
 
     /// Returns false if the peer has restarted since the handshake. Late frames from its previous
     /// boot must be dropped, because they could invalidate what this replica has already reported
-    /// to the recovering peer (rule R5).
+    /// to the recovering peer (rule R5). The same holds if this node has turned to another cluster.
     private mutating func isCurrentBoot(_ peer: NodeID, _ node: Node) -> Bool {
         guard peerBoot.seen != node.context.peers.bootsSeen else { return true }
+        guard node.context.peers.isCurrentCluster(handshake: peerBoot.seen) else { return false }
         peerBoot.seen = node.context.peers.bootsSeen
         return node.context.peers.isCurrentBoot(peerBoot.bootEpoch, of: peer)
     }

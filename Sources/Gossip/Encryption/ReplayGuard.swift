@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// A sliding anti-replay window for one boot of one sender: the highest nonce received, and a
 /// bitmap of the nonces just below it.
@@ -78,24 +78,33 @@ package struct ReplayGuard: Sendable {
         var lastUsed: UInt64
     }
 
+    /// Nodes of two clusters can have the same node ID and the same key.
+    private struct Sender: Hashable {
+        let id: NodeID
+        let clusterID: NodeID
+    }
+
     private let capacity: Int
     /// Windows by sender. Eviction is deterministic despite dictionary order, because `lastUsed`
     /// values are unique.
-    private var entries: [NodeID: Entry] = [:]
+    private var entries: [Sender: Entry] = [:]
     private var lastSequence: UInt64 = 0
 
     package init(capacity: Int) { self.capacity = capacity }
 
     package var count: Int { entries.count }
 
-    package mutating func admit(_ sender: MemberIdentity, _ nonce: GossipNonce)
+    package mutating func admit(
+        _ sender: MemberIdentity, in clusterID: NodeID, _ nonce: GossipNonce
+    )
         -> ReplayWindow.Verdict
     {
         lastSequence += 1
-        guard let index = entries.index(forKey: sender.id) else {
+        let key = Sender(id: sender.id, clusterID: clusterID)
+        guard let index = entries.index(forKey: key) else {
             evictIfFull()
             let window = ReplayWindow(bootEpoch: sender.bootEpoch, first: nonce)
-            entries[sender.id] = Entry(window: window, lastUsed: lastSequence)
+            entries[key] = Entry(window: window, lastUsed: lastSequence)
             return .fresh
         }
         let verdict = entries.values[index].window.admit(bootEpoch: sender.bootEpoch, nonce)

@@ -9,6 +9,10 @@ package enum GossipEffect: Hashable, Sendable {
     /// Resolve a seed hostname and pass all its addresses to `Membership.resolved`.
     case resolve(GrepvineAddress)
     case changed(MemberEvent)
+    /// A node outside this cluster has sent its summary; see `Membership.strangers`.
+    case strangerSeen
+    /// The datagrams of the member that advertises a host name come from a new source.
+    case sourceChanged(of: GrepvineAddress, to: GrepvineAddress)
     /// A datagram or update was rejected. The caller logs this with rate limiting.
     case rejected(GossipRejection)
     /// Peers know this node under a higher boot epoch. The caller must persist a boot epoch above

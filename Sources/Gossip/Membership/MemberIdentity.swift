@@ -87,6 +87,9 @@ package enum GossipLimit {
     /// The size in bytes to which a ping request is padded: enough to cover the ping and two short
     /// replies that it causes.
     package static let minPingRequestSize = 512
+    /// The size in bytes of the body of every summary. A ping to a member that does not answer is
+    /// padded to it, so that a stranger at that address can reply.
+    package static let summaryBodySize = 160
     /// The maximum number of addresses used per seed hostname; further ones are ignored.
     package static let maxSeedAddresses = 256
     /// The maximum payload of a user broadcast, in bytes.

@@ -16,11 +16,14 @@ package struct MemberMetadata: Hashable, Sendable {
     package var weight: UInt16 = 100
     package var topologyEpoch: UInt64 = 0
     package var topologyDigest: UInt64 = 0
-    /// The id of the node's cluster; zero until the node belongs to a formed cluster.
-    package var clusterID = NodeID(high: 0, low: 0)
-    /// A hash of a set of nodes. Before the node has a cluster, these are the nodes with which it
-    /// would form one. Afterwards they are the live nodes at its seeds that are not in its cluster.
+    /// The ID of the node's cluster; zero until the node has its topology.
+    package var clusterID = NodeID.none
+    /// A hash of the nodes with which this one would form a cluster; 0 once it has one.
     package var viewDigest: UInt64 = 0
+    /// A hash of the configured seeds, in any order; 0 without seeds.
+    package var seedDigest: UInt64 = 0
+    /// The larger half of the node's deployment, if the node has met one itself.
+    package var rival: RivalCluster?
     /// Whether the node has no data directory, and whether its policy may evict any key.
     package var isDiskless = false
     package var evictsAnyKey = false
@@ -49,8 +52,9 @@ package struct MemberMetadata: Hashable, Sendable {
             extra.count <= Self.maxExtraSize, "extra metadata is too large: \(extra.count) bytes")
         writer.write(
             fields: respPort, httpPort, weight, recovering, minProtocolVersion, maxProtocolVersion,
-            topologyEpoch, topologyDigest, viewDigest, clusterID)
-        writer.write(UInt8((isDiskless ? 1 : 0) | (evictsAnyKey ? 2 : 0)))
+            topologyEpoch, topologyDigest, viewDigest, seedDigest, clusterID)
+        writer.write(UInt8((isDiskless ? 1 : 0) | (evictsAnyKey ? 2 : 0) | (rival == nil ? 0 : 4)))
+        if let rival { writer.write(fields: rival.id, rival.size, rival.isDisposable) }
         writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(text: host.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(raw: extra)
@@ -64,9 +68,16 @@ package struct MemberMetadata: Hashable, Sendable {
             let weight = reader.readUInt16(), let recovering = reader.readUInt16(),
             let minimum = reader.readUInt16(), let maximum = reader.readUInt16(),
             let epoch = reader.readUInt64(), let digest = reader.readUInt64(),
-            let view = reader.readUInt64(), let cluster = reader.readNodeID(),
-            let flags = reader.readUInt8(), flags <= 3,
-            let zone = reader.readText(limit: GossipLimit.maxLabelLength),
+            let view = reader.readUInt64(), let seeds = reader.readUInt64(),
+            let cluster = reader.readNodeID(), let flags = reader.readUInt8(), flags <= 7
+        else { return nil }
+        if flags & 4 != 0 {
+            guard let id = reader.readNodeID(), let size = reader.readUInt16(),
+                let isDisposable = reader.readUInt8(), isDisposable <= 1
+            else { return nil }
+            rival = RivalCluster(id: id, size: size, isDisposable: isDisposable == 1)
+        }
+        guard let zone = reader.readText(limit: GossipLimit.maxLabelLength),
             let host = reader.readText(limit: GossipLimit.maxLabelLength),
             reader.remaining <= Self.maxExtraSize,
             let extra = reader.read(count: reader.remaining)
@@ -79,7 +90,22 @@ package struct MemberMetadata: Hashable, Sendable {
         (topologyEpoch, topologyDigest, viewDigest) = (epoch, digest, view)
         (clusterID, isDiskless, evictsAnyKey) = (cluster, flags & 1 != 0, flags & 2 != 0)
         (self.zone, self.host) = (zone, host)
+        seedDigest = seeds
         self.extra = Array(extra)
+    }
+}
+
+/// A second cluster of one deployment, to which the members of the smaller cluster defer (rule P5).
+package struct RivalCluster: Hashable, Sendable {
+    package var id: NodeID
+    /// See `ClusterSummary`.
+    package var size: UInt16
+    package var isDisposable: Bool
+
+    package init(id: NodeID, size: UInt16, isDisposable: Bool) {
+        self.id = id
+        self.size = size
+        self.isDisposable = isDisposable
     }
 }
 

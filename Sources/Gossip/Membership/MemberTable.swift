@@ -15,6 +15,8 @@ struct MemberRecord: Sendable {
     /// The source address of the last direct ack. Only this address may be sent replies that are
     /// larger than its requests (rule S6).
     var verifiedAddress: GrepvineAddress?
+    /// The source address of the latest datagram, if the member advertises a host name.
+    var source: GrepvineAddress?
     /// The backoff between probes while the member is dead (rule S3).
     var retry: RetrySchedule
     /// Whether the member is in the topology, and so is never removed from the table.
@@ -31,6 +33,12 @@ struct MemberRecord: Sendable {
     }
 
     var liveness: MemberStatus.Liveness { state.liveness }
+
+    /// Whether the member is live and has a topology.
+    var hasTopology: Bool {
+        liveness.isLive && versionedMetadata.version > 0
+            && versionedMetadata.metadata.clusterID != NodeID.none
+    }
 
     /// The member's contribution to the table digest. Dead and departed members contribute 0, so a
     /// node that has removed them agrees with one that still lists them.
@@ -88,6 +96,7 @@ extension MemberRecord {
             merge.stateChanged = true
             if isNewBoot {
                 (name, address, verifiedAddress) = (update.name, update.address, nil)
+                source = nil
                 versionedMetadata.version = 0
             }
             state = update.state

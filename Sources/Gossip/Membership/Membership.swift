@@ -8,11 +8,21 @@ package import GrepvineDistCore
 /// topology, so that a healed partition merges automatically (rule S3); and every ping and ack
 /// carries a digest of the live members, where a mismatch triggers a state sync.
 ///
+/// The member table holds the nodes of one cluster, or those that have none yet. From any other
+/// node it takes nothing (rule P5).
+///
 /// There are no timer handles: the caller calls `wake` at or after `nextWake`. An early or repeated
 /// call does nothing. A late call is treated as a pause of this node and is not held against peers.
 package struct Membership: Sendable {
     package let id: NodeID
     package let configuration: GossipConfiguration
+    /// The cluster with which this node gossips: that of its topology, or one that it is joining.
+    /// It is `NodeID.none` while the node looks for a cluster.
+    package private(set) var clusterID: NodeID
+    /// Whether the topology has this node at another address than its current one.
+    package var hasMoved = false
+    /// The seeds that the operator has not configured. They say nothing about the deployment.
+    package var addedSeeds: [GrepvineAddress] = []
     package internal(set) var statistics = GossipStatistics()
     /// When `wake` must next be called; `distantFuture` before `start`.
     package internal(set) var nextWake = Instant.distantFuture
@@ -31,6 +41,7 @@ package struct Membership: Sendable {
     var probing = ProbeTracker()
     var seeds: SeedList
     var pulls: MemberTablePullTracker
+    private var strangerTable = StrangerTable()
     private var nextGossip = Instant(nanoseconds: .min)
     /// The cached result of `nextMemberDeadline`, and the table revision for which it is valid.
     private var cachedMemberDeadline: (revision: UInt64, at: Instant)?
@@ -85,13 +96,13 @@ package struct Membership: Sendable {
             identity.bootEpoch < GossipLimit.maxCounter,
             "boot epoch \(identity.bootEpoch) is out of range")
         id = identity.id
+        clusterID = metadata.clusterID
         firstBootEpoch = identity.bootEpoch
         self.configuration = configuration
         envelope = GossipDatagramFraming(cluster: cluster, isEncrypted: isEncrypted)
         health = LocalHealth(limit: configuration.maxLocalHealthMultiplier)
         random = SeededGenerator(seed: seed)
-        self.seeds = SeedList(
-            seeds.filter { $0 != address }, first: configuration.minSeedRetryDelay)
+        self.seeds = SeedList(seeds, except: address, first: configuration.minSeedRetryDelay)
         pulls = MemberTablePullTracker(first: configuration.probeInterval)
         let update = MembershipUpdate(
             id: id, name: name, address: address,
@@ -122,6 +133,7 @@ package struct Membership: Sendable {
         compensateForPause(now: now)
         if !hasLeft {
             handleProbeTimeouts(now: now)
+            expireStrangers(now: now)
             contactSeeds(now: now)
             probeNext(now: now)
         }
@@ -130,9 +142,11 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Replaces this node's metadata and gossips it. Does nothing if the metadata is unchanged.
+    /// Replaces this node's metadata and gossips it. Does nothing if the metadata is unchanged. A
+    /// new cluster ID keeps the member table, as its founders and the members of a fork need.
     package mutating func update(metadata: MemberMetadata, now: Instant) {
         guard metadata != localMember.versionedMetadata.metadata else { return }
+        if metadata.clusterID != NodeID.none { clusterID = metadata.clusterID }
         updateSelf {
             $0.versionedMetadata = VersionedMetadata(
                 version: $0.versionedMetadata.version + 1, metadata: metadata)
@@ -328,6 +342,9 @@ package struct Membership: Sendable {
         guard !hasLeft else { return wake }
         wake = min(wake, probing.wake(grace: grace(for:)), nextSeedContact, nextMemberDeadline)
         if !isIsolated { wake = min(wake, probing.next) }
+        if let oldest = strangerTable.entries.first {
+            wake = min(wake, oldest.heardAt + strangerRetention)
+        }
         return wake
     }
 
@@ -594,10 +611,12 @@ package struct Membership: Sendable {
     /// to refute. It is instead sent a request for its member table, starting at its own id, which
     /// introduces the two nodes to each other.
     private mutating func contactDeadMember(_ peer: MemberRecord) {
-        guard peer.state.bootEpoch == 0 else {
-            return send(pingMessage(random.next(), peer.id), to: peer)
+        guard peer.state.bootEpoch > 0 else {
+            return pull(after: peer.id.predecessor, .deadMember(peer.id), from: peer.address)
         }
-        pull(after: peer.id.predecessor, seed: nil, isIntroduction: true, from: peer.address)
+        let nonce = random.next()
+        pulls.add(MemberTablePullTracker.Pull(nonce: nonce, target: .deadMember(peer.id)))
+        send(pingMessage(nonce, peer.id), to: peer, atLeast: summarySize)
     }
 
     mutating func handlePing(
@@ -672,14 +691,16 @@ package struct Membership: Sendable {
             rejectImplausible(update, from: origin)
             return
         }
+        // If another member follows a new process, all must, so that they agree.
+        if origin.id == update.id, mayBeDuplicate(update, now: now) {
+            if !links.contains(update.id) { probeImmediately(update.id, now: now) }
+            return
+        }
         guard let index = table.index(of: update.id) else {
             addMember(update, from: origin, isFromSync: isFromSync, now: now)
             return
         }
         let known = table.peers[index].state
-        let boot = MemberIdentity(id: update.id, bootEpoch: update.state.bootEpoch)
-        // If another member follows the new process, all must, so that they agree.
-        if origin.id == update.id, isDuplicate(boot, at: update.address) { return }
         guard !update.state.isImplausible(after: known) else {
             rejectImplausible(update, from: origin)
             return
@@ -906,7 +927,7 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Reports a datagram from another cluster and sends a rejection so that the sender can log it
+    /// Reports a datagram with another cluster name and sends a rejection so that the sender can log it
     /// too. A rejection is never replied to, and is never larger than the datagram that caused it.
     private mutating func rejectOtherCluster(
         _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: GrepvineAddress
@@ -919,10 +940,15 @@ package struct Membership: Sendable {
     }
 
     mutating func receive(_ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant) {
+        guard datagram.clusterID == clusterID else {
+            receiveFromStranger(datagram, origin, now: now)
+            return
+        }
         guard datagram.sender.id != id else {
             receiveFromSelf(datagram, origin, now: now)
             return
         }
+        forgetStranger(origin)
         // Reply to a request for the member table (a pull) before applying its updates, so that a
         // node that returns at a new address still finds its old address in the reply. Another
         // process with the same id may still be running there.
@@ -933,8 +959,19 @@ package struct Membership: Sendable {
             apply(update, from: origin, isFromSync: isTable, now: now)
         }
         for broadcast in datagram.broadcasts { apply(broadcast) }
+        recordSource(origin.address, of: datagram.sender)
         guard !hasLeft, !isPull else { return }
         dispatch(datagram.message, origin, now: now)
+    }
+
+    /// Tells the caller where a member is whose host name may not resolve, or not to this address.
+    private mutating func recordSource(_ source: GrepvineAddress, of sender: MemberIdentity) {
+        guard let index = table.index(of: sender.id), table.peers[index].source != source,
+            table.peers[index].state.bootEpoch == sender.bootEpoch,
+            !table.peers[index].address.isLiteral
+        else { return }
+        table.update(index) { $0.source = source }
+        pending.append(.sourceChanged(of: table.peers[index].address, to: source))
     }
 
     private mutating func dispatch(_ message: GossipMessage, _ origin: PacketOrigin, now: Instant) {
@@ -951,7 +988,7 @@ package struct Membership: Sendable {
             handlePull(nonce, after, origin, now: now)
         case .table(let nonce, let next):
             handleTable(nonce, next, origin)
-        case .gossip, .reject, .duplicateNode: break
+        case .gossip, .reject, .duplicateNode, .summary: break
         }
     }
 
@@ -987,6 +1024,7 @@ package struct Membership: Sendable {
     ) -> [UInt8] {
         var writer = ByteWriter(capacity: configuration.maxPacketSize)
         identity.write(to: &writer)
+        clusterID.write(to: &writer)
         message.write(to: &writer)
         updates.write(into: &writer)
         broadcasts.write(into: &writer)
@@ -1135,29 +1173,41 @@ package struct Membership: Sendable {
 extension Membership {
     /// The current upper limit of the retry delay for seeds.
     private var maxSeedDelay: Duration {
-        isIsolated
+        isIsolated || clusterID == NodeID.none
             ? configuration.maxSeedRetryDelayIsolated : configuration.maxSeedRetryDelayConnected
     }
 
-    /// Returns whether the member that replied from this seed is live, in which case the seed need
-    /// not be contacted.
-    private func hasLiveMember(_ seed: SeedList.Seed) -> Bool {
-        seed.memberID.map { table[$0]?.liveness.isLive == true } ?? false
+    /// The live node of this cluster that replied from a seed; nil if there is none.
+    private func liveMember(at seed: SeedList.Seed) -> NodeID? {
+        guard case .member(let member) = seed.responder, table.liveness(of: member)?.isLive == true
+        else { return nil }
+        return member
+    }
+
+    /// Whether a seed leads to this node's cluster, and need not be asked. A load balancer that has
+    /// answered with this node, or with another that has no cluster, may know more nodes.
+    private func isSettled(_ seed: SeedList.Seed) -> Bool {
+        guard clusterID != NodeID.none, let member = liveMember(at: seed) else { return false }
+        return member != id
+    }
+
+    private func isAnswering(_ seed: SeedList.Seed) -> Bool {
+        if case .stranger = seed.responder { true } else { liveMember(at: seed) != nil }
     }
 
     package mutating func removeSeeds(_ addresses: [GrepvineAddress]) { seeds.remove(addresses) }
 
-    /// The other nodes that have replied from a seed address, sorted by ID.
-    package var seedMembers: [MemberSnapshot] {
-        Set(seeds.seeds.compactMap(\.memberID)).subtracting([id]).sorted().compactMap { member($0) }
+    /// Whether a node answers at every address of every seed.
+    package var haveAllSeedsAnswered: Bool {
+        unreachableSeeds.isEmpty && seeds.seeds.allSatisfy(isAnswering)
     }
 
     /// The configured seeds, as addresses or hostnames, that lead to no live node.
     package var unreachableSeeds: [GrepvineAddress] {
-        let unreachable = seeds.seeds.filter { $0.name == nil && !hasLiveMember($0) }.map(\.address)
+        let unreachable = seeds.seeds.filter { $0.name == nil && !isAnswering($0) }.map(\.address)
         let names = seeds.hostnames.filter { name in
             !name.resolvesToSelf
-                && !seeds.seeds.contains { $0.name == name.address && hasLiveMember($0) }
+                && !seeds.seeds.contains { $0.name == name.address && isAnswering($0) }
         }
         return unreachable + names.map(\.address)
     }
@@ -1169,7 +1219,7 @@ extension Membership {
             min($0, seeds.nextResolution($1, interval: interval))
         }
         return seeds.seeds.indices.reduce(first) { earliest, index in
-            hasLiveMember(seeds.seeds[index])
+            isSettled(seeds.seeds[index])
                 ? earliest : min(earliest, seeds.nextContact(index, maxDelay: maxDelay))
         }
     }
@@ -1178,19 +1228,21 @@ extension Membership {
         resolveNames(now: now)
         let maxDelay = maxSeedDelay
         for index in seeds.seeds.indices {
-            guard !hasLiveMember(seeds.seeds[index]),
+            guard !isSettled(seeds.seeds[index]),
                 seeds.nextContact(index, maxDelay: maxDelay) <= now
             else { continue }
             seeds.markContacted(index, now: now, maxDelay: maxDelay)
             let address = seeds.seeds[index].address
-            pull(after: nil, seed: address, from: address)
+            pull(after: nil, .seed(address), from: address)
         }
     }
 
-    /// The interval between DNS lookups of seed hostnames, which is shorter while the node is
-    /// isolated.
+    /// The interval between DNS lookups of seed hostnames. It is shorter while the node is
+    /// isolated or has no cluster, and while an outdated record may be what leads to a stranger.
     private var resolveInterval: Duration {
-        isIsolated ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
+        let isSearching = isIsolated || clusterID == NodeID.none || !strangerTable.entries.isEmpty
+        return isSearching
+            ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
     }
 
     private mutating func resolveNames(now: Instant) {
@@ -1216,11 +1268,10 @@ extension Membership {
     /// Requests a page of a peer's member table, and includes this node's own state and metadata.
     /// The request is padded because the reply may not be larger than the request (rule S6).
     mutating func pull(
-        after cursor: NodeID?, seed: GrepvineAddress?, isIntroduction: Bool = false,
+        after cursor: NodeID?, _ target: MemberTablePullTracker.Target,
         from address: GrepvineAddress
     ) {
-        let pull = MemberTablePullTracker.Pull(
-            nonce: random.next(), seed: seed, isIntroduction: isIntroduction)
+        let pull = MemberTablePullTracker.Pull(nonce: random.next(), target: target)
         pulls.add(pull)
         let message = GossipMessage.pull(nonce: pull.nonce, after: cursor)
         var own = PacketSection(capacity: .max)
@@ -1263,9 +1314,13 @@ extension Membership {
 
     private mutating func handleTable(_ nonce: UInt64, _ next: NodeID?, _ origin: PacketOrigin) {
         guard let request = pulls.take(nonce) else { return }
-        if let seed = request.seed { seeds.markReplied(seed, by: origin.id) }
+        switch request.target {
+        case .seed(let seed): seeds.markReplied(seed, by: origin.id)
+        case .liveMember: break
+        case .deadMember: return
+        }
         // A reply with a `next` cursor contains at least one update, so paging always advances.
-        guard let next, !request.isIntroduction else { return }
+        guard let next else { return }
         sync(with: origin, after: next)
     }
 
@@ -1274,7 +1329,7 @@ extension Membership {
         if links.contains(origin.id) {
             startSync(with: origin.id)
         } else {
-            pull(after: cursor, seed: nil, from: origin.address)
+            pull(after: cursor, .liveMember, from: origin.address)
         }
     }
 
@@ -1440,7 +1495,7 @@ extension MembershipUpdate {
 /// A starting node pings the address at which peers list its id. A reply echoes the random nonce
 /// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry
 /// belongs to a previous boot. Both processes log a conflict. The other members ignore the newcomer
-/// while they are connected to the first process, which therefore continues undisturbed.
+/// until they suspect the first process, which therefore continues undisturbed.
 ///
 /// An established node may be replaced while it is unreachable or paused. When it returns, it pings
 /// its replacement in the same way and stops if the replacement replies.
@@ -1478,7 +1533,7 @@ extension Membership {
         _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant
     ) {
         if case .pull(let nonce, _) = datagram.message, let pull = pulls.take(nonce) {
-            if let seed = pull.seed { seeds.markReplied(seed, by: id) }
+            if case .seed(let seed) = pull.target { seeds.markReplied(seed, by: id) }
             return
         }
         guard !hasLeft,
@@ -1538,19 +1593,38 @@ extension Membership {
 
 /// The other members' side.
 extension Membership {
-    /// Returns the boot epoch of a member that is alive and has an open stream; otherwise nil.
-    package func connectedBootEpoch(of id: NodeID) -> UInt64? {
-        guard links.contains(id), let state = table[id]?.state, state.liveness == .alive,
-            state.bootEpoch > 0
-        else { return nil }
-        return state.bootEpoch
+    /// Whether this node is joining a cluster whose topology it does not have yet.
+    private var isJoining: Bool { clusterID != metadata.clusterID }
+
+    /// Returns the boot epoch of a process that has this id and may still be running; nil if there
+    /// is none. It is 0 while this node has had no time to find out.
+    package func incumbentBootEpoch(of id: NodeID, now: Instant) -> UInt64? {
+        guard let known = table[id] else { return isJoining ? 0 : nil }
+        guard known.state.bootEpoch > 0 else {
+            return now < known.since + configuration.probeInterval ? 0 : nil
+        }
+        return known.liveness == .alive ? known.state.bootEpoch : nil
     }
 
-    /// Whether a process claims the id of a member that is still connected at another address. If
-    /// that member has in fact stopped, the claim succeeds once it is disconnected or suspected.
-    package func isDuplicate(_ process: MemberIdentity, at address: GrepvineAddress) -> Bool {
-        guard let known = connectedBootEpoch(of: process.id) else { return false }
-        return process.bootEpoch > known && table[process.id]?.address != address
+    /// Whether a process claims the id of a member that may still be running at another address.
+    /// If that member has in fact stopped, the claim succeeds once it is suspected.
+    package func isDuplicate(_ process: MemberIdentity, at address: GrepvineAddress, now: Instant)
+        -> Bool
+    {
+        guard let known = table[process.id], known.address != address,
+            let incumbent = incumbentBootEpoch(of: process.id, now: now)
+        else { return false }
+        return process.bootEpoch > incumbent
+    }
+
+    /// Whether a process's update about itself must wait. A joining node does not know all members
+    /// yet, so it learns of other nodes without a topology only from members.
+    private func mayBeDuplicate(_ claim: MembershipUpdate, now: Instant) -> Bool {
+        guard table.index(of: claim.id) != nil else {
+            return isJoining && claim.versionedMetadata?.metadata.clusterID != clusterID
+        }
+        let process = MemberIdentity(id: claim.id, bootEpoch: claim.state.bootEpoch)
+        return isDuplicate(process, at: claim.address, now: now)
     }
 
     /// Reports that the caller has accepted a connection from a member. If it is from a new boot at
@@ -1570,6 +1644,193 @@ extension Membership {
         let origin = PacketOrigin(id: process.id, address: address, size: 0)
         apply(update, from: origin, isFromSync: false, now: now)
         schedule(now: now)
+    }
+}
+
+/// Nodes outside this node's cluster (rule P5). A seed or the address of a dead member can lead to
+/// one. The two nodes then exchange summaries, and the caller decides what follows from them.
+extension Membership {
+    /// How long a stranger is remembered. A seed or member that leads to one is asked once in every
+    /// probe interval.
+    private var strangerRetention: Duration { configuration.probeInterval * 10 }
+
+    /// The size in bytes of a datagram with a summary.
+    private var summarySize: Int { envelope.overhead + GossipLimit.summaryBodySize }
+
+    /// The nodes of other clusters that this node has heard from recently.
+    package var strangers: [Stranger] {
+        let known = strangerTable.entries.filter { $0.theirs.size > 0 }
+        guard !known.isEmpty else { return [] }
+        let own = ownSummary
+        return known.map { entry in
+            var stranger = entry
+            stranger.ours = addressed(own, to: entry.id, in: entry.clusterID)
+            stranger.seed = seed(leadingTo: entry.id, in: entry.clusterID)
+            return stranger
+        }
+    }
+
+    /// The number of live nodes that have the topology of this node's cluster.
+    package var clusterSize: Int { table.peers.count(where: \.hasTopology) }
+
+    /// The members that have met a larger half of their deployment.
+    package var membersWithRival: [MemberSnapshot] {
+        table.peers.filter { $0.versionedMetadata.metadata.rival != nil }.map(view)
+    }
+
+    /// Makes a node without a topology gossip with a cluster, or with the other nodes that have
+    /// none. It forgets all that it knew, so that it carries no member from one side to the other.
+    package mutating func follow(_ clusterID: NodeID, now: Instant) {
+        invariant(
+            metadata.clusterID == NodeID.none, rule: "P5",
+            "a member of \(metadata.clusterID) gossips with \(clusterID)")
+        self.clusterID = clusterID
+        let own = localMember
+        table = MemberTable()
+        table.insert(own)
+        cachedMemberDeadline = nil
+        probing = ProbeTracker()
+        probing.next = now
+        pulls = MemberTablePullTracker(first: configuration.probeInterval)
+        dissemination = TransmitLimitedQueue()
+        dissemination.enqueue(id, .metadata)
+        broadcasts = TransmitLimitedQueue()
+        deduplicators = [:]
+        links = []
+        strangerTable = StrangerTable()
+        seeds.restart()
+        firstContact = nil
+        schedule(now: now)
+    }
+
+    private mutating func receiveFromStranger(
+        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant
+    ) {
+        // A seed can return a datagram that this node has sent before it found its cluster.
+        guard !hasLeft, datagram.sender != identity else { return }
+        switch datagram.message {
+        case .summary(let nonce, let summary):
+            let stranger = Stranger(
+                id: origin.id, clusterID: datagram.clusterID, address: origin.address, heardAt: now,
+                theirs: summary, ours: ownSummary)
+            return handleSummary(of: stranger, nonce: nonce, origin, now: now)
+        case .ping(let nonce, _, _), .pull(let nonce, _):
+            sendSummary(nonce: nonce, to: origin, in: datagram.clusterID)
+        default: break
+        }
+        // A node that a seed has led to may just have formed a cluster.
+        if clusterID == NodeID.none { seeds.resetBackoff() }
+    }
+
+    private mutating func handleSummary(
+        of stranger: Stranger, nonce: UInt64?, _ origin: PacketOrigin, now: Instant
+    ) {
+        if let nonce {
+            guard let request = pulls.take(nonce) else { return }
+            switch request.target {
+            case .seed(let seed):
+                seeds.markReplied(seed, by: stranger, delay: configuration.probeInterval)
+            case .deadMember(let member):
+                guard keepProbing(member, answeredBy: stranger, now: now) else { return }
+            case .liveMember: return
+            }
+        }
+        strangerTable.record(stranger)
+        seeds.forgetStrangers(except: strangerTable.entries)
+        if nonce != nil { sendSummary(nonce: nil, to: origin, in: stranger.clusterID) }
+        pending.append(.strangerSeen)
+    }
+
+    /// Schedules the next probe of a dead member at whose address a stranger has answered. Returns
+    /// false if that is of no concern: the topology has no such member, and the cluster is no fork.
+    private mutating func keepProbing(_ member: NodeID, answeredBy stranger: Stranger, now: Instant)
+        -> Bool
+    {
+        guard let index = table.index(of: member), table.peers[index].liveness == .dead else {
+            return false
+        }
+        let delay = configuration.probeInterval
+        if table.peers[index].isPinned || stranger.clusterID.high == clusterID.high {
+            table.update(index) { $0.retry = RetrySchedule(next: now + delay, delay: delay) }
+            return true
+        }
+        // A node without a cluster may yet turn out to be the member. Any other has taken its
+        // address for good.
+        if stranger.clusterID != NodeID.none {
+            table.update(index) { $0.retry = RetrySchedule(next: .distantFuture, delay: delay) }
+        }
+        return false
+    }
+
+    private mutating func sendSummary(nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID) {
+        guard origin.size >= summarySize else { return }
+        let summary = addressed(ownSummary, to: origin.id, in: cluster)
+        let message = GossipMessage.summary(nonce: nonce, summary)
+        let datagram = envelope.wrap(body(message, paddedTo: summarySize))
+        invariant(
+            datagram.count == summarySize, rule: "S6", "a summary has \(datagram.count) bytes")
+        emit(datagram, message, to: origin.address, limit: origin.size)
+    }
+
+    private var configuredSeeds: [SeedList.Seed] {
+        seeds.seeds.filter { !addedSeeds.contains($0.name ?? $0.address) }
+    }
+
+    /// The part of a summary that does not depend on its receiver.
+    private var ownSummary: ClusterSummary {
+        let formed = table.peers.filter(\.hasTopology).map(\.versionedMetadata.metadata)
+        var summary = ClusterSummary(name: localMember.name)
+        summary.size = UInt16(clamping: formed.count)
+        summary.epoch = formed.map(\.topologyEpoch).max() ?? 0
+        summary.isDisposable = formed.allSatisfy { $0.isDiskless && $0.evictsAnyKey }
+        // A node that another deployment has lost to this cluster must not speak for it.
+        let members = table.peers.filter { $0.isPinned || $0.hasTopology }
+        let digest = metadata.seedDigest
+        let agreeing = members.count { $0.versionedMetadata.metadata.seedDigest == digest }
+        if members.isEmpty || agreeing * 2 > members.count { summary.seedDigest = digest }
+        var ownSeeds = Set(configuredSeeds.compactMap(liveMember))
+        if seeds.entries(for: localMember.address).contains(where: { !addedSeeds.contains($0) }) {
+            ownSeeds.insert(id)
+        }
+        summary.ownSeeds = UInt16(clamping: ownSeeds.count)
+        summary.isOwnSeed =
+            !hasMoved && unreachableSeeds.allSatisfy(addedSeeds.contains)
+            && configuredSeeds.allSatisfy { $0.responder == nil || $0.responder == .member(id) }
+        return summary
+    }
+
+    private func addressed(_ own: ClusterSummary, to receiver: NodeID, in cluster: NodeID)
+        -> ClusterSummary
+    {
+        var summary = own
+        var seedsInCluster: Set<NodeID> = []
+        for case .stranger(let node, clusterID: cluster)? in configuredSeeds.map(\.responder) {
+            seedsInCluster.insert(node)
+        }
+        summary.seedsInReceiversCluster = UInt16(clamping: seedsInCluster.count)
+        let name = strangerTable.name(of: receiver, in: cluster)
+        let namesakes = table.peers.filter { $0.id != id && ($0.id == receiver || $0.name == name) }
+        summary.isReceiverFormerSeed = seedsInCluster.contains(receiver) && !namesakes.isEmpty
+        summary.isReceiverMember = namesakes.contains(where: \.isPinned)
+        return summary
+    }
+
+    private func seed(leadingTo node: NodeID, in cluster: NodeID) -> GrepvineAddress? {
+        let seed = seeds.seeds.first { $0.responder == .stranger(node, clusterID: cluster) }
+        return seed.map { $0.name ?? $0.address }
+    }
+
+    private mutating func expireStrangers(now: Instant) {
+        guard !strangerTable.entries.isEmpty else { return }
+        strangerTable.remove(heardBefore: now - strangerRetention)
+        seeds.forgetStrangers(except: strangerTable.entries)
+    }
+
+    /// Forgets the sender of a datagram of this cluster as a stranger.
+    private mutating func forgetStranger(_ origin: PacketOrigin) {
+        guard !strangerTable.entries.isEmpty else { return }
+        strangerTable.remove(origin.id, at: origin.address)
+        seeds.forgetStrangers(except: strangerTable.entries)
     }
 }
 

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// The seed addresses configured by the operator. Seeds are contacted at startup, repeatedly while
-/// the node is isolated, and at a low rate for as long as a seed has not replied, so that two
-/// separate groups that list each other as seeds merge.
+/// The seed addresses configured by the operator. A seed is asked again and again, with a backoff,
+/// until it leads to another live node of this node's cluster. Two halves of one deployment thus
+/// find each other.
 ///
 /// A hostname stands for all the addresses that it resolves to. Hostnames are resolved at startup,
 /// often while the node is isolated, and rarely otherwise, so the list follows DNS changes and
@@ -15,9 +15,15 @@ struct SeedList: Sendable {
         let name: GrepvineAddress?
         var lastSent: Instant?
         var delay: Duration
-        /// The member that replied from this address. The seed is not contacted while that member
-        /// is live.
-        var memberID: NodeID?
+        /// The node that replied last. Behind a load balancer, the next reply may differ.
+        var responder: Responder?
+    }
+
+    /// A node that has replied from a seed address.
+    enum Responder: Hashable, Sendable {
+        /// A node of this node's cluster, possibly this node itself.
+        case member(NodeID)
+        case stranger(NodeID, clusterID: NodeID)
     }
 
     /// A seed that was configured as a hostname and must be resolved.
@@ -31,10 +37,16 @@ struct SeedList: Sendable {
     private(set) var seeds: [Seed]
     private(set) var hostnames: [Hostname]
     private let initialDelay: Duration
+    private let listsLocalAddress: Bool
 
-    init(_ addresses: [GrepvineAddress], first delay: Duration) {
+    init(
+        _ addresses: [GrepvineAddress], except localAddress: GrepvineAddress, first delay: Duration
+    ) {
         var known: [GrepvineAddress] = []
-        for address in addresses where !known.contains(address) { known.append(address) }
+        for address in addresses where address != localAddress && !known.contains(address) {
+            known.append(address)
+        }
+        listsLocalAddress = addresses.contains(localAddress)
         initialDelay = delay
         seeds = known.filter(\.isLiteral).map {
             Seed(address: $0, name: nil, delay: delay)
@@ -43,6 +55,12 @@ struct SeedList: Sendable {
     }
 
     var isEmpty: Bool { seeds.isEmpty && hostnames.isEmpty }
+
+    /// The entries of the list that stand for this node's own address, which is never asked.
+    func entries(for localAddress: GrepvineAddress) -> [GrepvineAddress] {
+        (listsLocalAddress ? [localAddress] : [])
+            + hostnames.filter(\.resolvesToSelf).map(\.address)
+    }
 
     /// Returns when the hostname at `index` is next resolved, given the current `interval`.
     func nextResolution(_ index: Int, interval: Duration) -> Instant {
@@ -87,7 +105,33 @@ struct SeedList: Sendable {
 
     mutating func markReplied(_ address: GrepvineAddress, by id: NodeID) {
         guard let index = seeds.firstIndex(where: { $0.address == address }) else { return }
-        seeds[index].memberID = id
+        seeds[index].responder = .member(id)
+    }
+
+    /// Records a stranger's reply. The seed is asked again after `delay`.
+    mutating func markReplied(_ address: GrepvineAddress, by stranger: Stranger, delay: Duration) {
+        guard let index = seeds.firstIndex(where: { $0.address == address }) else { return }
+        seeds[index].responder = .stranger(stranger.id, clusterID: stranger.clusterID)
+        seeds[index].delay = delay
+    }
+
+    /// Forgets the replies of the strangers that are not among `strangers`.
+    mutating func forgetStrangers(except strangers: [Stranger]) {
+        for index in seeds.indices {
+            guard case .stranger(let id, let clusterID) = seeds[index].responder,
+                !strangers.contains(where: { $0.id == id && $0.clusterID == clusterID })
+            else { continue }
+            seeds[index].responder = nil
+        }
+    }
+
+    mutating func resetBackoff() {
+        for index in seeds.indices { seeds[index].delay = initialDelay }
+    }
+
+    /// Forgets all replies, and makes every seed due at once.
+    mutating func restart() {
+        seeds = seeds.map { Seed(address: $0.address, name: $0.name, delay: initialDelay) }
     }
 }
 
@@ -99,20 +143,24 @@ extension GrepvineAddress {
     }
 }
 
-/// Tracks in-flight pull requests for a peer's member table, so that only a reply to one of them
-/// can trigger a follow-up request.
+/// Tracks in-flight requests to seeds, to dead members and for pages of a member table, so that
+/// only a reply to one of them can trigger a follow-up request.
 struct MemberTablePullTracker: Sendable {
-    /// A pull request that is waiting for its reply.
+    /// A request that is waiting for its reply.
     struct Pull: Sendable {
         let nonce: UInt64
-        /// The seed that the request was sent to, if any.
-        let seed: GrepvineAddress?
-        /// Whether this request for a peer's member table serves only to make the two nodes known
-        /// to each other, so that no further page is requested.
-        let isIntroduction: Bool
+        let target: Target
     }
 
-    static let maxPending = 32
+    enum Target: Sendable {
+        case seed(GrepvineAddress)
+        /// The request serves only to make the two nodes known to each other.
+        case deadMember(NodeID)
+        case liveMember
+    }
+
+    /// All addresses of a seed's host name are asked at once.
+    static let maxPending = 2 * GossipLimit.maxSeedAddresses
     private var pending: [Pull] = []
     /// The earliest time at which a digest mismatch may start another state sync.
     var nextSync = Instant(nanoseconds: .min)

@@ -21,19 +21,24 @@ package enum GossipMessage: Hashable, Sendable {
     /// The reply to a pull. The datagram's updates list members in ascending id order; `next` is
     /// the cursor for the next page, or nil on the last page.
     case table(nonce: UInt64, next: NodeID?)
-    /// Notifies the receiver that it belongs to a different cluster. Never replied to.
+    /// Notifies the receiver that it has a different cluster name. Never replied to.
     case reject
     /// The reply to a ping or pull from another process with this node's id (rule S1).
     /// `established` is true if the sender has been in the cluster long enough not to count as a
     /// newcomer. `firstBootEpoch` is the boot epoch that the sender started with, even if it has
     /// raised it since.
     case duplicateNode(nonce: UInt64, established: Bool, firstBootEpoch: UInt64)
+    /// The reply to a ping or pull with another cluster ID. The receiver answers it with its own
+    /// summary, which has no nonce and is not answered.
+    case summary(nonce: UInt64?, ClusterSummary)
 }
 
 /// The decoded body of a gossip datagram. Bytes after the last field are ignored: they are padding,
 /// and later versions may put new fields there.
 package struct GossipDatagram: Hashable, Sendable {
     package var sender: MemberIdentity
+    /// The sender's `Membership.clusterID`.
+    package var clusterID: NodeID
     package var message: GossipMessage
     package var updates: [MembershipUpdate] = []
     package var broadcasts: [GossipBroadcast] = []
@@ -43,7 +48,7 @@ extension GossipDatagram {
     package init?(_ bytes: ArraySlice<UInt8>) {
         var body = unsafe bytes.span.bytes
         let datagram = try? GossipDatagram(
-            sender: body.read(), message: body.read(),
+            sender: body.read(), clusterID: body.read(), message: body.read(),
             updates: body.readList(count: body.read(UInt8.self)),
             broadcasts: body.readList(count: body.read(UInt8.self)))
         guard let datagram else { return nil }
@@ -64,6 +69,7 @@ extension GossipMessage: WireValue {
             body.write(case: kind, nonce, established, firstBootEpoch)
         case .pull(let nonce, let cursor), .table(let nonce, let cursor):
             body.write(case: kind, nonce, cursor)
+        case .summary(let nonce, let summary): body.write(case: kind, nonce, summary)
         case .gossip, .reject: body.write(case: kind)
         }
     }
@@ -80,6 +86,7 @@ extension GossipMessage: WireValue {
         case .reject: 8
         case .nack: 9
         case .duplicateNode: 10
+        case .summary: 11
         }
     }
 
@@ -97,6 +104,7 @@ extension GossipMessage: WireValue {
         case 10:
             try .duplicateNode(
                 nonce: body.read(), established: body.read(), firstBootEpoch: body.readCounter())
+        case 11: try .summary(nonce: body.read(UInt64?.self), body.read())
         default: throw MalformedMessage()
         }
     }

@@ -11,7 +11,7 @@ package struct GossipTraffic: Hashable, Sendable {
     /// The metric label of each message kind, indexed by its number on the wire.
     package static let names = [
         "stream", "ping", "ack", "ping-request", "relayed-ack", "gossip", "pull", "table",
-        "reject", "nack", "duplicate-node",
+        "reject", "nack", "duplicate-node", "summary",
     ]
 
     /// The counters of each kind, in the order of `names`.

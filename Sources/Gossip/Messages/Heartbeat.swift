@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
 /// A compact ping or ack, used when there is nothing to piggyback. A heartbeat omits fields that
-/// the receiver already knows: the cluster name (still covered by the checksum), the sender's boot
-/// epoch and, in an ack, the sender's id, which the nonce implies.
+/// the receiver already knows: the cluster's name and ID (still covered by the checksum and the
+/// target), the sender's boot epoch and, in an ack, the sender's id, which the nonce implies.
 ///
 /// Full datagrams are sent instead when updates are queued or the ping's target is not alive.
 package enum Heartbeat: Hashable, Sendable, WireValue {
@@ -10,10 +10,10 @@ package enum Heartbeat: Hashable, Sendable, WireValue {
     /// An ack from a member that is able to serve connections.
     case ack(nonce: UInt64, digest: UInt64)
 
-    /// Returns the 32-bit hash of an id that identifies a ping's target. Other nodes ignore the
-    /// ping.
-    package static func shortID(of id: NodeID) -> UInt32 {
-        let folded = id.high ^ id.low
+    /// Returns the 32-bit hash that identifies a ping's target. Other nodes ignore the ping, and so
+    /// does a node with the same id in another cluster.
+    package static func shortID(of id: NodeID, in clusterID: NodeID) -> UInt32 {
+        let folded = id.high ^ id.low ^ clusterID.high ^ clusterID.low
         return UInt32(truncatingIfNeeded: folded ^ folded >> 32)
     }
 
@@ -43,8 +43,8 @@ extension Membership {
         guard !envelope.isEncrypted else { return nil }
         switch message {
         case .ping(let nonce, let target, let digest) where table.liveness(of: receiver) == .alive:
-            return .ping(
-                sender: id, nonce: nonce, target: Heartbeat.shortID(of: target), digest: digest)
+            let shortID = Heartbeat.shortID(of: target, in: clusterID)
+            return .ping(sender: id, nonce: nonce, target: shortID, digest: digest)
         case .ack(let nonce, let digest, healthy: true):
             return .ack(nonce: nonce, digest: digest)
         default: return nil
@@ -58,7 +58,9 @@ extension Membership {
         case .ping(let sender, let nonce, let target, let digest):
             let message = GossipMessage.ping(nonce: nonce, target: id, digest: digest)
             statistics.received.count(kind: message.kind, bytes: size)
-            guard !hasLeft, target == Heartbeat.shortID(of: id), sender != id else { return }
+            guard !hasLeft, target == Heartbeat.shortID(of: id, in: clusterID), sender != id else {
+                return
+            }
             let origin = PacketOrigin(id: sender, address: source, size: size)
             handlePing(nonce, id, digest, origin, now: now)
         case .ack(let nonce, let digest):

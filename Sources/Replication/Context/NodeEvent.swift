@@ -86,6 +86,8 @@ package enum NodeEffect {
     case peers([PeerEndpoint])
     /// Connects to the peer immediately unless already connected, because it is known to be up.
     case dial(NodeID)
+    /// Reports the source of the datagrams of the peer that advertises a host name.
+    indirect case peerSource(GrepvineAddress, advertised: GrepvineAddress)
     /// Closes the connection to the peer, which delivers nothing, so that a new one is opened.
     case reconnect(NodeID)
     indirect case search(SearchTask)

@@ -210,18 +210,14 @@ extension ClockSkewMonitor {
     /// A warning about members that gossip reports as alive, but that this node has not heard from
     /// for five seconds and the grace period; nil if there are none.
     package func connectivityWarning(_ context: NodeContext) -> String? {
-        let (now, threshold) = (context.now.instant, .seconds(5) + context.gossip.gracePeriod)
-        let unreachable = context.peers.all.filter { peer in
-            guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {
-                return false
-            }
-            return peer.isConnected
-                ? isUnresponsive(peer.id, for: threshold, now: now)
-                    && !context.isDelivering(peer.id)
-                : now - peer.disconnectedAt > threshold
+        let threshold = .seconds(5) + context.gossip.gracePeriod
+        let silent = context.peers.all.filter { peer in
+            peer.isConnected && peer.liveness == .alive && context.topology?.member(peer.id) != nil
+                && isUnresponsive(peer.id, for: threshold, now: context.now.instant)
+                && !context.isDelivering(peer.id)
         }
-        guard !unreachable.isEmpty else { return nil }
-        return "does not reach \(unreachable.map(\.name).shortList), although other members do:"
+        guard !silent.isEmpty else { return nil }
+        return "does not reach \(silent.map(\.name).shortList), although other members do:"
             + " check the network between them before stopping another node"
     }
 }

@@ -90,7 +90,7 @@ package struct GossipFilter: Sendable {
         _ datagram: GossipDatagram, _ nonce: GossipNonce, maxBootEpoch: UInt64
     ) -> DatagramRejection? {
         let isPlausible = datagram.sender.bootEpoch <= maxBootEpoch
-        switch isPlausible ? replay.admit(datagram.sender, nonce) : .fresh {
+        switch isPlausible ? replay.admit(datagram.sender, in: datagram.clusterID, nonce) : .fresh {
         case .fresh: break
         case .replayed: return .replayed
         case .previousBoot:
@@ -145,8 +145,11 @@ extension GossipFilter {
         }
         // A duplicate's epoch would make the datagrams of the real member look like a previous
         // boot.
-        let limit =
-            context.gossip.connectedBootEpoch(of: datagram.sender.id) ?? context.maxBootEpoch
+        let incumbent =
+            datagram.clusterID == context.gossip.clusterID
+            ? context.gossip.incumbentBootEpoch(of: datagram.sender.id, now: context.now.instant)
+            : nil
+        let limit = incumbent ?? context.maxBootEpoch
         guard let rejection = admit(datagram, decrypted.nonce, maxBootEpoch: limit)
         else { return datagram }
         let problem = rejection == .replayed ? "is a replay" : "predates that node's restart"

@@ -14,6 +14,14 @@ extension NodeContext {
         perform(.halt(reason))
     }
 
+    /// Makes this node, which has no topology, gossip with a cluster or with none. It forgets its
+    /// peers, whose IDs can mean other nodes there (rule P5).
+    package func follow(cluster: NodeID) {
+        updateGossip { $0.follow(cluster, now: $1) }
+        peers.invalidateHandshakes()
+        updatePeers()
+    }
+
     package func handleMemberEvent(_ event: MemberEvent) {
         let fields: KeyValuePairs<String, LogValue> = [
             "member": .text(event.member.name), "id": .of(event.member.id),
@@ -66,6 +74,7 @@ extension NodeContext {
             // Until gossip has heard from a peer, only its connection determines whether it is
             // reachable.
             if let seen = gossip.member(id), seen.bootEpoch > 0 {
+                if !peer.liveness.isLive { peer.disconnectedAt = now.instant }
                 peer.liveness = seen.liveness
             }
             peer.isInOtherZone = isInOtherZone(id)
@@ -108,6 +117,16 @@ extension NodeContext {
         return true
     }
 
+    /// Since when a peer has answered gossip although no connection to it succeeds; nil unless that
+    /// has lasted for five seconds and the grace period (rule S4).
+    package func unconnectableSince(_ peer: NodeID) -> Instant? {
+        guard let index = peers.position(of: peer), !peers.all[index].isConnected,
+            peers.all[index].liveness.isLive, gossip.member(peer)?.liveness.isLive == true
+        else { return nil }
+        let since = peers.all[index].disconnectedAt
+        return now.instant - since > .seconds(5) + gossip.gracePeriod ? since : nil
+    }
+
     /// Marks a peer as disconnected and discards its output. Returns whether it was connected.
     package func linkDown(_ peer: NodeID) -> Bool {
         guard let index = peers.position(of: peer) else { return false }
@@ -145,10 +164,15 @@ extension NodeContext {
 
 /// The connection handshake, which admits only peers and clients of this node's cluster (rule P5).
 extension NodeContext {
+    /// The cluster that this node is a member of or is joining.
+    private var gossipClusterID: NodeID? {
+        gossip.clusterID == NodeID.none ? nil : gossip.clusterID
+    }
+
     /// The first message that this node sends on a connection to a peer.
     package func hello() -> HandshakeHello {
         var hello = HandshakeHello(
-            role: .node, cluster: configuration.cluster, clusterID: topology?.clusterID, node: id,
+            role: .node, cluster: configuration.cluster, clusterID: gossipClusterID, node: id,
             bootEpoch: bootEpoch, name: configuration.name)
         hello.address = configuration.address
         return hello
@@ -159,13 +183,8 @@ extension NodeContext {
         _ hello: HandshakeHello, from address: String, isPersistent: Bool
     ) -> Result<HandshakeWelcome, GrepvineError> {
         if let rejection = rejection(of: hello) {
-            if hello.role == .node, hello.cluster == configuration.cluster,
-                rejection.code == .wrongCluster
-            {
-                peers.lastForeignHello = (hello.name, now.instant)
-            }
             log(
-                .warning, "handshake-rejected",
+                rejection.code == .notReady ? .debug : .warning, "handshake-rejected",
                 [
                     "caller": .text(hello.name), "address": .text(address),
                     "reason": .text(rejection.message),
@@ -217,22 +236,27 @@ extension NodeContext {
         }
         let acceptsAnyCluster = hello.cluster.isEmpty && hello.node == nil
         let isForeign = hello.cluster != configuration.cluster && !acceptsAnyCluster
-        let hasOtherClusterID = hello.clusterID.map { $0 != topology?.clusterID ?? $0 } ?? false
+        let hasOtherClusterID = hello.clusterID.map { $0 != gossipClusterID ?? $0 } ?? false
         if isForeign || hasOtherClusterID {
             return .wrongCluster(
-                ours: configuration.cluster, oursID: topology?.clusterID,
+                ours: configuration.cluster, oursID: gossipClusterID,
                 theirs: hello.cluster,
                 theirsID: hello.clusterID)
+        }
+        if hello.role == .node, hello.clusterID != gossipClusterID {
+            let name = hello.clusterID == nil ? hello.name : configuration.name
+            return .notApplied(.notReady, "node \(name) has not found its cluster yet")
         }
         if let peer = hello.node, !peers.isCurrentBoot(hello.bootEpoch, of: peer) {
             let known = peers[peer]?.address.description ?? "an unknown address"
             return hello.rejection("is known with a newer boot epoch, at \(known)")
         }
         if let peer = hello.sender, let address = hello.address,
-            gossip.isDuplicate(peer, at: address)
+            gossip.isDuplicate(peer, at: address, now: now.instant)
         {
             let known = peers[peer.id]?.address.description ?? "another address"
-            return hello.rejection("has the same id as the connected member at \(known)")
+            return hello.rejection(
+                "has the same id as the member at \(known), which may be running")
         }
         guard hello.node == id else { return nil }
         let reason =
@@ -244,6 +268,8 @@ extension NodeContext {
     }
 
     package func handshakeRejected(by peer: NodeID, _ failure: GrepvineError) {
+        // Every node that starts without its state needs a moment to find its cluster.
+        guard failure.code != .notReady else { return }
         warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }
 }

@@ -5,14 +5,15 @@ import GrepvineTransport
 /// live nodes known through gossip.
 package final class PeerTable {
     package var all: [PeerState] = []
-    /// Incremented whenever a higher boot epoch is seen for any peer.
+    /// Incremented whenever a connection may have become invalid, such as when a higher boot epoch
+    /// is seen for any peer.
     package private(set) var bootsSeen: UInt64 = 0
     /// Shared by all outboxes that compress, since only one body is compressed at a time.
     let compressor = BodyCompressor()
     /// How far this node is from a majority of the members.
     package internal(set) var distance = MajorityDistance()
-    /// The latest connection attempt by a node of another cluster that has the same name.
-    var lastForeignHello: (node: String, at: Instant)?
+    /// The value of `bootsSeen` from which on connections belong to this node's current cluster.
+    private var firstValidHandshake: UInt64 = 0
 
     package subscript(_ id: NodeID) -> PeerState? {
         guard let index = position(of: id) else { return nil }
@@ -52,6 +53,16 @@ package final class PeerTable {
         position(of: id).map { all[$0].bootEpoch <= bootEpoch } ?? true
     }
 
+    /// Whether a connection that was accepted when `bootsSeen` had this value is with a node of
+    /// this node's current cluster.
+    package func isCurrentCluster(handshake: UInt64) -> Bool { handshake >= firstValidHandshake }
+
+    /// Invalidates all incoming connections, because this node turns to another cluster.
+    func invalidateHandshakes() {
+        bootsSeen += 1
+        firstValidHandshake = bootsSeen
+    }
+
     func recordBootEpoch(_ bootEpoch: UInt64, of id: NodeID) {
         guard let index = position(of: id), all[index].bootEpoch < bootEpoch else { return }
         (all[index].bootEpoch, all[index].refusedUpTo) = (bootEpoch, .zero)
@@ -77,7 +88,7 @@ package struct PeerState {
     package let outbox: Outbox
     /// Whether this node's connection to the peer is established. Never gossiped.
     package var isConnected = false
-    /// When the connection was last lost, or when the peer was added if it never connected.
+    /// When the connection was last lost, or when gossip has last found the peer since.
     var disconnectedAt: Instant
     /// When the connection was last established.
     package var connectedAt = Instant.start

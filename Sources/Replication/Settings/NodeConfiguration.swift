@@ -31,6 +31,9 @@ public struct NodeConfiguration: Sendable {
     /// Addresses of nodes to contact to join the cluster. If empty (the default), a new node forms
     /// a single-node cluster.
     public var seeds: [GrepvineAddress] = []
+    /// Those of `seeds` that differ between the machines of a deployment, because the operator has
+    /// not configured them.
+    package private(set) var addedSeeds: [GrepvineAddress] = []
     /// The name of the dead member that this node replaces; ignored once the node has joined. If
     /// nil (the default), the node replaces a dead member with its own name.
     public var replaces: String?
@@ -341,6 +344,18 @@ public struct NodeLimits: Sendable {
     /// Like `s3fifo`, but evicts only keys that have an expiry. Writes are rejected as overloaded
     /// when none is left.
     case volatileS3fifo = "volatile-s3fifo"
+}
+
+extension NodeConfiguration {
+    /// The seeds by which nodes recognise their deployment (rule P5).
+    var configuredSeeds: [GrepvineAddress] { seeds.filter { !addedSeeds.contains($0) } }
+
+    /// Adds seeds beside the configured ones, such as the other nodes of the process.
+    package mutating func addSeeds(_ addresses: [GrepvineAddress]) {
+        let new = addresses.filter { !seeds.contains($0) }
+        seeds += new
+        addedSeeds += new
+    }
 }
 
 /// A node's timeouts for reads, writes and greps.

@@ -19,9 +19,10 @@ package struct ClusterFormation {
     private var foreignTopology: Topology?
     /// When a peer has last sent `foreignTopology`.
     private var foreignTopologySeenAt = Instant.start
-    /// The cluster that this node has given up for a larger one, and ignores for a while because
-    /// its other members still list this node.
-    package var abandonedCluster: (id: NodeID, until: Instant)?
+    /// Since when this node has known of a cluster that it may join, while it follows none.
+    private var clusterFoundAt: Instant?
+    /// When the cluster that this node follows has last had a live member with its topology.
+    private var clusterSeenAt: Instant?
     /// The seeds that serve only to join again. Their addresses may later belong to strangers.
     package var temporarySeeds: [GrepvineAddress] = []
     /// Whether the node stops or starts again because the cluster has removed it.
@@ -49,11 +50,12 @@ package struct ClusterFormation {
     }
 
     /// Forms the cluster if the expected number of nodes see one another and this node has the
-    /// lowest ID. Does nothing if a visible node belongs to a cluster to which a seed may lead.
+    /// lowest ID. Does nothing if this node has found a cluster that it may join.
     package mutating func formIfReady(_ context: NodeContext, _ replica: LocalReplica)
         -> Topology?
     {
         guard context.topology == nil else { return nil }
+        guard context.gossip.clusterID == NodeID.none, clusterFoundAt == nil else { return nil }
         guard let expected = context.configuration.expectedNodes else {
             view = Self.onlyJoins
             updateMetadata(context, replica)
@@ -61,11 +63,6 @@ package struct ClusterFormation {
         }
         let alive = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
         let others = alive.filter(Self.mayFound)
-        if alive.contains(where: { $0.metadata.clusterID != NodeID.none }) {
-            guard foreignTopology == nil, context.gossip.unreachableSeeds.isEmpty,
-                Self.seedClusters(context).isEmpty
-            else { return nil }
-        }
         let ids = (others.map(\.id) + [context.id]).sorted()
         let isComplete = ids.count >= expected && missingInitialMembers(context).isEmpty
         view = isComplete ? Self.view(of: ids) : 0
@@ -95,7 +92,7 @@ package struct ClusterFormation {
     private func waits(for others: [MemberSnapshot], _ context: NodeContext) -> Bool {
         guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
         else { return false }
-        if others.contains(where: { $0.metadata.clusterID != NodeID.none }) { return true }
+        if !context.gossip.strangers.isEmpty { return true }
         if others.contains(where: { context.flagValues(of: $0.id) == nil }) { return true }
         return !context.gossip.unreachableSeeds.isEmpty
     }
@@ -106,34 +103,72 @@ package struct ClusterFormation {
             && replacementTarget(context) == nil
     }
 
-    /// The clusters to which this node's seeds lead (rule P5). Gossip also shows others, because
-    /// they probe the addresses of their dead members.
-    ///
-    /// If all seed nodes have restarted, their seeds lead only to each other. They recognise their
-    /// cluster by its members having exactly those seeds outside it.
-    package static func seedClusters(_ context: NodeContext) -> Set<NodeID> {
-        let seeds = context.gossip.seedMembers
-        var clusters = Set(seeds.map(\.metadata.clusterID))
-        if context.gossip.unreachableSeeds.isEmpty {
-            let ids = seeds.map(\.id)
-            let views = [view(of: ids), view(of: (ids + [context.id]).sorted())]
-            for member in context.gossip.members
-            where member.liveness.isLive && views.contains(member.metadata.viewDigest) {
-                clusters.insert(member.metadata.clusterID)
-            }
+    /// Makes a node without a topology follow the cluster that it has found, or gives up one that
+    /// has vanished. Must be called periodically, and when a stranger is seen.
+    package mutating func chooseCluster(_ context: NodeContext) {
+        guard context.topology == nil else { return }
+        let now = context.now.instant
+        guard context.gossip.clusterID == NodeID.none else {
+            let seenAt = context.gossip.clusterSize > 0 ? now : clusterSeenAt ?? now
+            clusterSeenAt = seenAt
+            if seenAt + Self.seedGracePeriod <= now { follow(NodeID.none, context) }
+            return
         }
-        return clusters.subtracting([NodeID.none])
+        guard let best = Self.bestCluster(among: context.gossip.strangers) else {
+            clusterFoundAt = nil
+            return
+        }
+        let foundAt = clusterFoundAt ?? now
+        clusterFoundAt = foundAt
+        if foundAt + Self.delay(beforeFollowing: best, context) <= now {
+            follow(best.clusterID, context)
+        }
     }
 
-    /// Gossips the hash of the live seed nodes outside this node's cluster, for `seedClusters`.
-    /// Must be called periodically.
-    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
-        guard let cluster = context.topology?.clusterID else { return }
-        let outside = context.gossip.seedMembers.filter {
-            $0.liveness.isLive && $0.metadata.clusterID != cluster
+    /// Returns a node of the cluster that this node should join (rule P5). Its seeds must lead
+    /// there, or the cluster must have its name as a member. If all seed nodes have restarted,
+    /// their seeds lead only to each other, and they recognise their cluster by its seeds.
+    private static func bestCluster(among strangers: [Stranger]) -> Stranger? {
+        func preference(_ stranger: Stranger) -> (Int, Int, UInt16, Int, UInt16, NodeID) {
+            (
+                stranger.hasEqualSeedDigest ? 1 : 0, stranger.seed == nil ? 0 : 1,
+                stranger.ours.seedsInReceiversCluster, stranger.theirs.isReceiverMember ? 1 : 0,
+                stranger.theirs.size, stranger.clusterID
+            )
         }
-        view = outside.isEmpty ? 0 : Self.view(of: outside.map(\.id))
-        if view != context.gossip.metadata.viewDigest { context.emit(.metadataChanged) }
+        return strangers.filter { $0.seed != nil || $0.theirs.isReceiverMember || $0.hasSameSeeds }
+            .max { preference($0) < preference($1) }
+    }
+
+    /// How long to wait for the other seeds, because the first answer may be from a stranger at a
+    /// reused address. A node that knows others also waits, in case they have just formed the
+    /// cluster together with it. It then gets the topology, and keeps its connections.
+    private static func delay(beforeFollowing stranger: Stranger, _ context: NodeContext)
+        -> Duration
+    {
+        let gossip = context.configuration.gossip
+        guard context.gossip.haveAllSeedsAnswered else {
+            let isLikely = stranger.seed != nil && stranger.hasEqualSeedDigest
+            return isLikely ? gossip.probeTimeout : gossip.probeInterval * 2
+        }
+        return context.gossip.isIsolated ? .zero : gossip.probeTimeout
+    }
+
+    /// Makes this node gossip with the cluster, and take its topology and no other.
+    package mutating func follow(_ clusterID: NodeID, _ context: NodeContext) {
+        context.follow(cluster: clusterID)
+        foreignTopology = nil
+        clusterFoundAt = nil
+        clusterSeenAt = nil
+        enoughNodesSince = nil
+        lastPullAt = [:]
+    }
+
+    /// Hashes a seed list, whatever its order; 0 if it is empty.
+    private static func digest(of seeds: [GrepvineAddress]) -> UInt64 {
+        guard !seeds.isEmpty else { return 0 }
+        let text = Array(Set(seeds.map(\.description)).sorted().joined(separator: ",").utf8)
+        return FastHash.hash(text.span.bytes, seed: 0) | 1
     }
 
     /// Hashes sorted node IDs to a non-zero value.
@@ -216,16 +251,17 @@ extension ClusterFormation {
                     ["epoch": .count(Int(clamping: new.epoch)), "hint": .text(hint)])
             }
             guard new.epoch > current.epoch else { return false }
-        } else if let known = foreignTopology, known.clusterID == new.clusterID,
-            known.epoch > new.epoch, !isForgotten(known, context)
+        } else if new.clusterID != context.gossip.clusterID {
+            // Only its founders get a topology before they follow its cluster.
+            guard context.gossip.clusterID == NodeID.none, new.member(context.id) != nil else {
+                return false
+            }
+        } else if let known = foreignTopology, known.epoch > new.epoch, !isForgotten(known, context)
         {
             // A member that lags behind may still list this node, which has left since.
             return false
         }
         guard new.cluster == context.configuration.cluster else { return false }
-        if let (id, end) = abandonedCluster, new.clusterID == id, context.now.instant < end {
-            return false
-        }
         guard new.position(of: context.id) == nil else { return true }
         guard let current = context.topology else {
             observeCluster(new, context)
@@ -294,6 +330,7 @@ extension ClusterFormation {
             isFirst || new.plan == nil ? .info : .debug, "topology-adopted",
             ["epoch": .count(Int(clamping: new.epoch)), "members": .count(new.members.count)])
         context.updateGossip { gossip, now in
+            gossip.hasMoved = new.member(context.id)?.address != context.configuration.address
             gossip.pin(new.members.map(\.id))
             gossip.restoreMembers(new.members.map(Self.placeholderUpdate), now: now)
             guard new.epoch > gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 else {
@@ -394,6 +431,7 @@ extension ClusterFormation {
         metadata.extra = ClientEndpoint(context.configuration).extra(
             process: context.configuration.process)
         metadata.viewDigest = view
+        metadata.seedDigest = Self.digest(of: context.configuration.configuredSeeds)
         metadata.isDiskless = !replica.isPersistent
         metadata.evictsAnyKey = context.limits.eviction == .s3fifo
         metadata.recovering = UInt16(
@@ -424,14 +462,8 @@ extension Topology {
 /// from the other owners before it counts towards a quorum (rule R5), and messages from the
 /// previous boot are rejected.
 extension ClusterFormation {
-    /// Records the topology of a cluster that this node is not a member of, if it may join it.
+    /// Records the topology of the cluster that this node follows, and is not a member of.
     private mutating func observeCluster(_ cluster: Topology, _ context: NodeContext) {
-        let names = [context.configuration.name, context.configuration.replaces]
-        guard
-            cluster.clusterID == foreignTopology?.clusterID
-                || Self.seedClusters(context).contains(cluster.clusterID)
-                || cluster.members.contains(where: { names.contains($0.name) })
-        else { return }
         foreignTopology = cluster
         foreignTopologySeenAt = context.now.instant
         // Probe the members that gossip has not heard from, so that a live one is not mistaken for

@@ -110,13 +110,13 @@ struct LeaseGrants {
     }
 
     /// Extends a member's lease, unless this node has forgotten its votes, has voted to remove the
-    /// member, or is about to.
+    /// member, or is about to. A member that accepts no connection would never get the grant.
     mutating func grant(to member: NodeID, _ context: NodeContext) -> MembershipLease.Grant? {
         if context.configuration.plantedBugs.contains(.renewedLease) {
             return MembershipLease.Grant(voter: context.id)
         }
         guard let grant = context.votes?.grant(from: context.id, to: member),
-            context.topology?.member(member) != nil,
+            context.topology?.member(member) != nil, context.unconnectableSince(member) == nil,
             withheldUntil[member] ?? .start <= context.now.instant
         else { return nil }
         grantedAt[member] = context.now.instant

@@ -78,24 +78,18 @@ extension NodeContext {
             + " \(repliesNeeded(at: write, for: partition))"
     }
 
-    /// A warning about nodes of another cluster with the same name that are alive according to
-    /// gossip or have tried to connect in the last ten seconds; nil if there are none.
-    package var secondClusterWarning: String? {
-        guard let topology else { return nil }
-        let own = id
-        var names = gossip.members.filter {
-            $0.id != own && $0.liveness == .alive && $0.metadataVersion > 0
-                && ![NodeID.none, topology.clusterID].contains($0.metadata.clusterID)
-        }.map(\.name)
-        if names.isEmpty, let hello = peers.lastForeignHello, now.instant < hello.at + .seconds(10)
-        {
-            names = [hello.node]
-        }
-        guard !names.isEmpty else { return nil }
-        return
-            "a second cluster named \(topology.cluster) runs on \(names.shortList), with separate"
-            + " data; restart the nodes of the unwanted one with --seeds, without --expect and with"
-            + " an empty data directory"
+    /// The members that answer gossip, but to which this node has long been unable to connect.
+    package var unconnectableMembers: [NodeID] {
+        (topology?.members ?? []).map(\.id).filter { unconnectableSince($0) != nil }
+    }
+
+    /// Describes the `unconnectableMembers`; nil if there are none.
+    package var connectionProblem: String? {
+        let members = unconnectableMembers.compactMap { peers[$0] }
+        guard !members.isEmpty else { return nil }
+        return "does not reach \(members.map { "\($0.name) at \($0.address)" }.shortList): gossip"
+            + " (UDP) gets through, but no TCP connection does; check firewalls, DNS and"
+            + " certificates before stopping another node"
     }
 
     /// Describes the loss of most keys, which a single failure causes with two replicas; nil if at

@@ -13,7 +13,8 @@ final class PeerLink {
     let address: GrepvineAddress
     /// The connection; nil while disconnected.
     var session: ServerSession?
-    var isResolving = false
+    /// The addresses that have failed since the last backoff.
+    private var tried: Set<SocketAddress> = []
     /// Set when the last connection timed out with unacknowledged data. The network may be dropping
     /// large packets, so the next connection uses a small TCP segment size.
     var usesSmallPackets = false
@@ -22,10 +23,6 @@ final class PeerLink {
     /// to abort the one in progress.
     var lastAttempt = Instant.start
     var deadline: Instant
-    /// The IP address from which the peer last connected, until this link is up.
-    var source: SocketAddress?
-    /// Whether the last attempt used the peer's host name.
-    var hasTriedName = false
 
     /// Timeout for establishing the TCP connection. Retrying finds a restarted peer sooner than the
     /// kernel's exponential SYN backoff would.
@@ -39,28 +36,31 @@ final class PeerLink {
         (self.address, self.deadline) = (address, deadline)
     }
 
-    /// Schedules a reconnect with exponential backoff from 50 ms to 1 s, so that a restarted peer
-    /// is found quickly and a dead one costs little.
-    func recordFailure(now: Instant) {
+    /// Returns the first of the peer's addresses that this round of attempts has not tried.
+    func takeTarget(from addresses: [SocketAddress]) -> SocketAddress? {
+        addresses.first { tried.insert($0).inserted }
+    }
+
+    /// Schedules the next attempt: at once if an address is left to try, and otherwise with
+    /// exponential backoff from 50 ms to 1 s, so that a restarted peer is found quickly and a dead
+    /// one costs little.
+    func recordFailure(addresses: [SocketAddress], now: Instant) {
         session = nil
+        guard addresses.allSatisfy(tried.contains) else {
+            deadline = now
+            return
+        }
+        tried = []
         let delay = Backoff(from: .milliseconds(50), to: .seconds(1)).delay(doublings: failures)
         failures += 1
         deadline = max(lastAttempt + delay.jittered(by: 0.25), now + .milliseconds(50))
     }
 
-    /// Returns the address for the next attempt, or nil if the host name must be looked up. DNS may
-    /// lag behind a peer that has moved, so attempts alternate between the name and `source`.
-    func nextTarget() -> SocketAddress? {
-        if let numeric = SocketAddress(address) { return numeric }
-        let target = hasTriedName ? source : nil
-        hasTriedName = target == nil
-        return target
-    }
-
-    func recordSource(_ remote: SocketAddress) {
-        var listening = remote.cAddress
-        listening.port = address.port
-        (source, hasTriedName) = (SocketAddress(listening), false)
+    /// Records a handshake. The round is over, so a broken connection is followed by a backoff.
+    func recordSuccess(addresses: [SocketAddress]) {
+        tried = Set(addresses)
+        failures = 0
+        deadline = .distantFuture
     }
 }
 
@@ -76,7 +76,13 @@ extension GrepvineServer {
         peerArrivals = peerArrivals.filter { now.instant < $0.value.deadline }
         peerArrivals[peer] = PeerArrival(
             session: session.id, deadline: now.instant + PeerLink.connectTimeout)
-        links[peer]?.recordSource(session.connection.peer)
+        if let link = links[peer] {
+            addressBook.recordSource(session.connection.peer, of: link.address)
+        }
+    }
+
+    func recordSource(_ source: GrepvineAddress, of advertised: GrepvineAddress) {
+        if let source = SocketAddress(source) { addressBook.recordSource(source, of: advertised) }
     }
 
     /// The socket address of the established outbound connection to a peer's advertised address.
@@ -110,7 +116,7 @@ extension GrepvineServer {
             if let session = links[peer.id]?.session { closeSession(session) }
             links[peer.id] = PeerLink(address: peer.address, deadline: now.instant)
             if let inbound = peerArrivals[peer.id].flatMap({ sessions[$0.session] }) {
-                links[peer.id]?.recordSource(inbound.connection.peer)
+                addressBook.recordSource(inbound.connection.peer, of: peer.address)
             }
             bufferRepliesIfArrived(peer.id)
         }
@@ -120,7 +126,7 @@ extension GrepvineServer {
     /// Reconnects immediately to a peer that was just heard from, unless it is connected or an
     /// attempt started less than 200 ms ago.
     func dial(_ id: NodeID) {
-        guard let link = links[id], !link.isResolving else { return }
+        guard let link = links[id] else { return }
         if let session = link.session {
             guard session.connection.isConnecting,
                 link.lastAttempt + .milliseconds(200) <= now.instant
@@ -138,38 +144,37 @@ extension GrepvineServer {
             if let session = link.session { closeSession(session) }
         }
         for (id, link) in links.sorted(by: { $0.key < $1.key })
-        where link.session == nil && !link.isResolving && link.deadline <= now.instant {
-            links[id]?.lastAttempt = now.instant
-            if let address = links[id]?.nextTarget() {
-                connect(id, to: address)
+        where link.session == nil && link.deadline <= now.instant {
+            link.lastAttempt = now.instant
+            lookUpIfDue(link.address)
+            if let target = link.takeTarget(from: addressBook.addresses(of: link.address)) {
+                connect(id, to: target)
             } else {
-                links[id]?.isResolving = true
-                lookUp(link.address) { [address = link.address] in
-                    $0.handleResolved(id, address, $1)
-                }
+                handleLinkFailure(id)
             }
         }
-        nextLinkDeadline =
-            links.values.filter { !$0.isResolving }.map(\.deadline).min() ?? .distantFuture
+        nextLinkDeadline = links.values.map(\.deadline).min() ?? .distantFuture
     }
 
-    /// Resolves a host name on a separate thread, and passes the address to `finish` on the event
-    /// loop. The lookup fails at once if no thread can be started.
-    private func lookUp(
-        _ host: GrepvineAddress,
-        then finish: @escaping @Sendable (GrepvineServer, SocketAddress?) -> Void
-    ) {
+    /// Resolves a host name on a separate thread. Meanwhile its known addresses stay in use.
+    private func lookUpIfDue(_ host: GrepvineAddress) {
+        guard addressBook.beginLookup(of: host, now: now.instant) else { return }
         let isStarted = detach("resolve") {
-            let found = try? Resolver.resolve(host).first
-            return { finish($0, found) }
+            let found = (try? Resolver.resolve(host)) ?? []
+            return { $0.handleResolved(host, to: found) }
         }
-        if !isStarted { finish(self, nil) }
+        if !isStarted { _ = addressBook.finishLookup(of: host, found: [], now: now.instant) }
     }
 
-    private func handleResolved(_ id: NodeID, _ address: GrepvineAddress, _ found: SocketAddress?) {
-        guard links[id]?.address == address else { return }
-        links[id]?.isResolving = false
-        if let found { connect(id, to: found) } else { handleLinkFailure(id) }
+    private func handleResolved(_ host: GrepvineAddress, to found: [SocketAddress]) {
+        let known = addressBook.addresses(of: host)
+        let waiting = addressBook.finishLookup(of: host, found: found, now: now.instant)
+        guard !found.allSatisfy(known.contains) else { return }
+        if let waiting { route(datagram: waiting, to: host) }
+        for link in links.values where link.address == host && link.session == nil {
+            link.deadline = now.instant
+        }
+        connectLinks()
     }
 
     private func connect(_ id: NodeID, to address: SocketAddress) {
@@ -195,7 +200,9 @@ extension GrepvineServer {
 
     /// Schedules a reconnect after an outbound connection failed, broke or was rejected.
     func handleLinkFailure(_ id: NodeID) {
-        links[id]?.recordFailure(now: now.instant)
+        if let link = links[id] {
+            link.recordFailure(addresses: addressBook.addresses(of: link.address), now: now.instant)
+        }
         nextLinkDeadline = min(nextLinkDeadline, links[id]?.deadline ?? .distantFuture)
         node.handle(.linkDown(id), at: now)
         bufferRepliesIfArrived(id)
@@ -218,11 +225,11 @@ extension GrepvineServer {
     }
 
     /// Resets the backoff and the timeout once the peer has accepted the handshake.
-    func handleLinkHandshake(_ link: OutboundPeerSession) {
-        guard link.state == .up else { return }
-        links[link.peer]?.source = nil
-        links[link.peer]?.failures = 0
-        links[link.peer]?.deadline = .distantFuture
+    func handleLinkHandshake(_ outbound: OutboundPeerSession) {
+        guard outbound.state == .up, let link = links[outbound.peer], let session = link.session
+        else { return }
+        addressBook.recordSuccess(session.connection.peer, of: link.address)
+        link.recordSuccess(addresses: addressBook.addresses(of: link.address))
     }
 }
 
@@ -255,18 +262,22 @@ extension GrepvineServer {
             }
             bytes = vault.encrypt(bytes)
         }
-        // The address of an open connection is verified, whereas a DNS record may be stale.
-        if !address.isLiteral, let target = connectedAddress(of: address) {
-            return send(datagram: bytes, to: target, address)
-        }
-        let (target, needsLookup) = gossipHosts.route(bytes, to: address, now: now.instant)
-        if let target { send(datagram: bytes, to: target, address) }
-        if needsLookup { lookUp(address) { $0.handleResolved(gossipHost: address, $1) } }
+        route(datagram: bytes, to: address)
     }
 
-    private func handleResolved(gossipHost host: GrepvineAddress, _ found: SocketAddress?) {
-        let waiting = gossipHosts.finishLookup(of: host, found: found, now: now.instant)
-        if let waiting, let found { send(datagram: waiting, to: found, host) }
+    private func route(datagram bytes: [UInt8], to address: GrepvineAddress) {
+        // A socket that is bound to an IPv4 address cannot reach an IPv6 address.
+        let allowsIPv6 = datagrams.local.isIPv6
+        // The address of an open connection is verified, whereas a DNS record may be stale.
+        if !address.isLiteral, let target = connectedAddress(of: address),
+            allowsIPv6 || !target.isIPv6
+        {
+            return send(datagram: bytes, to: target, address)
+        }
+        lookUpIfDue(address)
+        if let target = addressBook.route(bytes, to: address, allowsIPv6: allowsIPv6) {
+            send(datagram: bytes, to: target, address)
+        }
     }
 
     private func send(datagram bytes: [UInt8], to target: SocketAddress, _ address: GrepvineAddress)
@@ -434,7 +445,7 @@ extension GrepvineServer {
     private func peer(at address: GrepvineAddress) -> NodeID? {
         node.context.peers.all.first {
             $0.address == address
-                || (connectedAddress(of: $0.address) ?? gossipHosts[$0.address])?.address == address
+                || addressBook.addresses(of: $0.address).contains { $0.address == address }
         }?.id
     }
 

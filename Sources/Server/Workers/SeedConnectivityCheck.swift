@@ -12,6 +12,8 @@ struct SeedConnectivityCheck {
 
     /// Maximum number of seeds checked in one run.
     static let maxSeeds = 8
+    /// Maximum number of addresses checked for one seed. A name can stand for a whole cluster.
+    private static let maxAddresses = 8
     private static let timeout = Duration.seconds(2)
     private static let notGrepvine = "accepts connections but is not a grepvine node"
 
@@ -19,15 +21,20 @@ struct SeedConnectivityCheck {
         seeds.prefix(Self.maxSeeds).map { SeedDiagnosis(seed: $0, text: diagnose($0)) }
     }
 
+    /// Returns the finding for each address of the seed, or the one that all have in common.
     private func diagnose(_ seed: GrepvineAddress) -> String {
-        do throws(SocketError) {
-            guard let address = try Resolver.resolve(seed).first else {
-                return "host name cannot be resolved"
+        guard let addresses = try? Resolver.resolve(seed).prefix(Self.maxAddresses),
+            !addresses.isEmpty
+        else { return "host name cannot be resolved" }
+        let findings = addresses.map { address in
+            do throws(SocketError) {
+                return try handshake(address, host: seed.host)
+            } catch {
+                return error.reason
             }
-            return try handshake(address, host: seed.host)
-        } catch {
-            return error.operation == .resolve ? "host name cannot be resolved" : error.reason
         }
+        guard Set(findings).count > 1 else { return findings[0] }
+        return zip(addresses, findings).map { "\($0) \($1)" }.joined(separator: ", and ")
     }
 
     private func handshake(_ address: SocketAddress, host: String) throws(SocketError) -> String {

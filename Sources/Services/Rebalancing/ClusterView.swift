@@ -10,7 +10,8 @@ package struct ClusterView {
     package var reachable: Set<NodeID> = []
     /// The members that are still recovering lost data.
     var recovering: Set<NodeID> = []
-    /// For each member that gossip has declared dead or departed, how long ago that was.
+    /// For each member that gossip has declared dead or departed, how long ago that was. A member
+    /// to which a majority of the council cannot connect is as good as dead (rule S4).
     var downFor: [NodeID: Duration] = [:]
     /// The members in `downFor` that have announced their exit, or that they were stopping.
     var exited: Set<NodeID> = []
@@ -57,6 +58,10 @@ package struct ClusterView {
                 {
                     exited.insert(member.id)
                 }
+            } else if let since = context.unconnectableSince(member.id),
+                Self.isUnconnectable(member.id, by: topology.council, reports, context)
+            {
+                downFor[member.id] = context.now.instant - since
             }
         }
         for (id, report) in reports.sorted(by: { $0.key < $1.key })
@@ -69,6 +74,17 @@ package struct ClusterView {
             else { continue }
             candidates.append(Member(seen))
         }
+    }
+
+    /// Whether a majority of the council reports that it cannot connect to a member.
+    private static func isUnconnectable(
+        _ member: NodeID, by council: [NodeID], _ reports: [NodeID: RebalanceReport],
+        _ context: NodeContext
+    ) -> Bool {
+        let count = council.count {
+            context.isReachable($0) && reports[$0]?.unconnectable.contains(member) == true
+        }
+        return count * 2 > council.count
     }
 
     package func name(of member: Member) -> String { renamed[member.id] ?? member.name }

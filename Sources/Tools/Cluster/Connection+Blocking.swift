@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineTransport
 
 /// Blocking calls, for commands that talk to a Redis port.
@@ -8,6 +8,28 @@ extension Connection {
     package func wait(for event: Int32, timeout: Duration) -> Bool {
         var entry = pollfd(fd: descriptor, events: Int16(event), revents: 0)
         return poll(&entry, 1, Int32(clamping: timeout.wholeMilliseconds)) > 0
+    }
+
+    /// Connects to the first address of a host that accepts within `timeout`, trying each in turn.
+    ///
+    /// - Throws: The failure of the lookup, or else that of the last address.
+    package static func open(to host: GrepvineAddress, timeout: Duration) throws(SocketError)
+        -> Connection
+    {
+        var failure = SocketError(.connect, address: host.description, code: EADDRNOTAVAIL)
+        for address in try Resolver.resolve(host) {
+            do throws(SocketError) {
+                let connection = try Connection(to: address)
+                guard connection.wait(for: POLLOUT, timeout: timeout) else {
+                    throw SocketError(.connect, address: address.description, code: ETIMEDOUT)
+                }
+                try connection.finishConnecting()
+                return connection
+            } catch {
+                failure = error
+            }
+        }
+        throw failure
     }
 
     /// Sends a short request, after the TLS handshake if there is one, and returns the reply once

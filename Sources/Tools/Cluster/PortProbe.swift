@@ -28,12 +28,7 @@ enum PortProbe {
 
     static func probe(at address: GrepvineAddress, tls: TLSContext? = nil) -> ProbeResult {
         do throws(SocketError) {
-            guard let target = try Resolver.resolve(address).first else { return .unknown }
-            let connection = try Connection(to: target)
-            guard connection.wait(for: POLLOUT, timeout: timeout) else {
-                return .unreachable("no connection")
-            }
-            try connection.finishConnecting()
+            let connection = try Connection.open(to: address, timeout: timeout)
             if let tls { connection.startTLS(tls, host: address.host) }
             let reply = connection.exchange(Array("PING\r\n\r\n".utf8), timeout: timeout)
             return ProbeResult(reply: reply ?? [])

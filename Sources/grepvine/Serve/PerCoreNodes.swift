@@ -59,7 +59,7 @@ enum PerCoreNodes {
         perCore.node.process = base.node.name
         let host = base.advertisedHost ?? base.listenHost
         let siblings = (0..<count).map { GrepvineAddress(host: host, port: base.port + UInt16($0)) }
-        perCore.node.seeds += siblings.filter { !base.node.seeds.contains($0) }
+        perCore.node.addSeeds(siblings)
         perCore.node.limits.maxMemory = base.node.limits.maxMemory.map { $0 / count }
         perCore.node.limits.maxTotalMemory = base.node.limits.maxTotalMemory.map { $0 / count }
         perCore.node.limits.maxClientMemory = max(

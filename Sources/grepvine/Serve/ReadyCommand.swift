@@ -66,18 +66,13 @@ private struct ReadinessProbe {
     private func response() throws(CommandError) -> [UInt8] {
         var reason = "no reply"
         do throws(SocketError) {
-            if let target = try Resolver.resolve(address).first {
-                let connection = try Connection(to: target)
-                if connection.wait(for: POLLOUT, timeout: Self.timeout) {
-                    try connection.finishConnecting()
-                    if let tls { connection.startTLS(tls, host: certifiedHost) }
-                    let request = "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"
-                    let response = connection.exchange(
-                        Array(request.utf8), until: UInt8(ascii: "\n"), timeout: Self.timeout)
-                    if let response { return response }
-                    reason = connection.tlsFailure ?? reason
-                }
-            }
+            let connection = try Connection.open(to: address, timeout: Self.timeout)
+            if let tls { connection.startTLS(tls, host: certifiedHost) }
+            let request = "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            let response = connection.exchange(
+                Array(request.utf8), until: UInt8(ascii: "\n"), timeout: Self.timeout)
+            if let response { return response }
+            reason = connection.tlsFailure ?? reason
         } catch {
             reason = error.reason
         }

@@ -105,6 +105,18 @@ struct GossipEncryptionTests {
         #expect(node.count(of: .replayed) == 20)
     }
 
+    @Test("a stranger with the same key and ID does not make a member look like a previous boot")
+    func stranger() {
+        let node = EncryptedGossipNode()
+        var sender = GossipSender()
+        sender.clusterID = NodeID(high: 8, low: 8)
+        node.receive(sender.ping)
+        sender.clusterID = node.test.node.gossip.clusterID
+        sender.bootEpoch = 40
+        node.receive(sender.ping)
+        #expect(node.received == 2)
+    }
+
     @Test("only a membership pull is accepted from a previous boot (S1)")
     func previousBoot() {
         let node = EncryptedGossipNode()

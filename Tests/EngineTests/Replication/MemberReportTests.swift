@@ -99,12 +99,13 @@ struct MemberSettingsTests {
             Self.problems(cluster) == [nil, "--max-value-size is 100 bytes, unlike on n1, n3", nil])
     }
 
-    @Test("a new boot at another address cannot connect while the member is connected (S1)")
+    @Test("a new boot at another address cannot connect until the member is suspected (S1)")
     func duplicateHello() {
         let (test, peer) = (TestNode(), NodeID(high: 2, low: 1))
         func isAccepted(boot: UInt64, at host: String) -> Bool {
             var hello = HandshakeHello(
                 role: .node, cluster: "grepvine", node: peer, bootEpoch: boot, name: "n2")
+            hello.clusterID = test.node.topology?.clusterID
             hello.address = GrepvineAddress(host: host, port: 1)
             return (try? test.node.handleHello(hello, from: "test").get()) != nil
         }
@@ -117,25 +118,28 @@ struct MemberSettingsTests {
         #expect(!isAccepted(boot: 3, at: "b"))
         #expect(isAccepted(boot: 2, at: "a"))
         test.node.handle(.linkDown(peer), at: test.now)
+        #expect(!isAccepted(boot: 3, at: "b"))
+        test.advance(.seconds(1))
         #expect(isAccepted(boot: 3, at: "b"))
         let followed = test.node.gossip.member(peer)?.address.host
         #expect(followed == "b")
     }
 
-    @Test("a node is unhealthy while a second cluster of the same name calls it (P5)")
+    @Test("a member accepts connections only from nodes of its own cluster (P5)")
     func secondCluster() {
         let test = TestNode()
-        func isReported(afterCallFrom cluster: String) -> Bool {
+        func refusal(of clusterID: NodeID?) -> GrepvineError.Code? {
             let hello = HandshakeHello(
-                role: .node, cluster: cluster, clusterID: NodeID(high: 8, low: 8),
+                role: .node, cluster: "grepvine", clusterID: clusterID,
                 node: NodeID(high: 2, low: 1), name: "n2")
-            _ = test.node.handleHello(hello, from: "test")
-            return test.node.health.problem?.contains("second cluster") == true
+            guard case .failure(let error) = test.node.handleHello(hello, from: "test") else {
+                return nil
+            }
+            return error.code
         }
-        #expect(!isReported(afterCallFrom: "other"))
-        #expect(isReported(afterCallFrom: "grepvine"))
-        test.advance(.seconds(11))
-        #expect(!isReported(afterCallFrom: "other"))
+        #expect(refusal(of: NodeID(high: 8, low: 8)) == .wrongCluster)
+        #expect(refusal(of: nil) == .notReady)
+        #expect(refusal(of: test.node.topology?.clusterID) == nil)
     }
 }
 

@@ -36,7 +36,7 @@ package struct SimulationPlan: Sendable {
     }
 
     /// The seed from which the plan was drawn, and with which `--seed` replays it.
-    package let number: UInt64
+    package private(set) var number: UInt64
     package private(set) var seed: UInt64
     /// Whether gossip is encrypted, as it is in one run in three.
     package private(set) var isEncrypted: Bool
@@ -437,6 +437,16 @@ package struct SimulationPlan: Sendable {
         plan.faultSchedules = []
         plan.operationTimeout = .seconds(4)
         plan.retry = .milliseconds(100)
+        return plan
+    }
+
+    /// Returns a plan whose machines a `DeploymentRun` configures.
+    static func deployments(seed: UInt64, machines: Int) -> SimulationPlan {
+        let basic = SimulationPlan(basicSeed: seed)
+        var plan = scripted(nodes: machines)
+        plan.number = seed
+        plan.seed = basic.seed
+        plan.isEncrypted = basic.isEncrypted
         return plan
     }
 

@@ -62,7 +62,14 @@ final class GossipSimulator {
         MembershipUpdate(
             id: Self.id(index), name: "node-\(index)", address: Self.address(index),
             state: state,
-            versionedMetadata: VersionedMetadata(version: 1, metadata: MemberMetadata()))
+            versionedMetadata: VersionedMetadata(version: 1, metadata: Self.metadata))
+    }
+
+    /// The metadata of every node, which is a member of a formed cluster.
+    private static var metadata: MemberMetadata {
+        var metadata = MemberMetadata()
+        metadata.clusterID = NodeID(high: 1, low: 1)
+        return metadata
     }
 
     /// Starts a node with these seeds and with the members that it persisted in a previous boot.
@@ -71,7 +78,7 @@ final class GossipSimulator {
         var node = Membership(
             identity: MemberIdentity(id: Self.id(index), bootEpoch: bootEpochs[index]),
             name: "node-\(index)",
-            address: Self.address(index), cluster: "simulated", metadata: MemberMetadata(),
+            address: Self.address(index), cluster: "simulated", metadata: Self.metadata,
             configuration: configuration, seeds: seeds.map(Self.address), seed: random.next())
         node.restoreMembers(updates, now: instant)
         nodes[index] = node

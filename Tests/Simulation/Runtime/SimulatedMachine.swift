@@ -13,7 +13,7 @@ final class SimulatedMachine {
     let index: Int
     var configuration: NodeConfiguration
     /// The node ID to use without persisted state. It is the same after every restart (rule S1).
-    let id: NodeID
+    var id: NodeID
     var hasDisk: Bool
     var persistedState: PersistedNodeState?
     /// The disk with the node's write-ahead log; nil if records are kept only in memory.
@@ -32,6 +32,12 @@ final class SimulatedMachine {
     /// `backlog`.
     var isPaused = false
     var backlog: [SimulatedEvent] = []
+    /// Whether the machine accepts TCP connections. Datagrams arrive in any case.
+    var acceptsConnections = true
+    /// The addresses to which a seed's host name resolves on this machine.
+    var resolvedSeeds: [GrepvineAddress] = []
+    /// Whether a read of a `DeploymentRun` has found a value on this machine.
+    var hasServedValue = false
 
     init(
         index: Int, configuration: NodeConfiguration, id: NodeID, hasDisk: Bool, skew: Duration

@@ -12,7 +12,8 @@ import GrepvineTransport
 /// plan's seed determines the entire run.
 final class Simulator {
     let plan: SimulationPlan
-    let addresses: [GrepvineAddress]
+    /// The address of each machine, by its index.
+    var addresses: [GrepvineAddress]
     let machines: [SimulatedMachine]
     var network: SimulatedNetwork
     var queue = EventQueue<SimulatedEvent>()
@@ -339,6 +340,8 @@ extension Simulator {
                 response, id.number, node: process.node, output: &session.output)
         case .reply(let response, let id) where id.session == SimulatedOperator.session:
             handleOperatorReply(response)
+        case .reply(let response, let id) where id.session == DeploymentRun.session:
+            if case .entry(.some) = response { machine.hasServedValue = true }
         case .reply(let response, let id):
             if let connection = followers.connections[id.session] {
                 let event = FollowerEvent.response(response, number: id.number, connection)
@@ -409,7 +412,9 @@ extension Simulator {
             if state.topology?.plan != nil { countIfCompressed("move", on: machine) }
             if machine.hasDisk { machine.persistedState = state }
             observe(state, of: machine, process)
-        case .resolve, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break
+        case .resolve(let name):
+            process.node.handle(.resolved(name, machine.resolvedSeeds), at: moment(machine))
+        case .peerSource, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break
         case .shutDown: requestStop(of: machine, process, haltReason: nil)
         case .rejoin(let addresses):
             guard machine.isInService else {
@@ -750,7 +755,7 @@ extension Simulator {
         {
             return handleLinkFailure(peer, machine, process, after: 1_000_000_000)
         }
-        guard machines[target].process != nil else {
+        guard machines[target].process != nil, machines[target].acceptsConnections else {
             return handleLinkFailure(peer, machine, process, after: 0)
         }
         lastSessionID += 1

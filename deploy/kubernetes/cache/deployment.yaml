@@ -55,6 +55,8 @@ spec:
           args:
             - serve
             - --name=$(POD_NAME)
+            # Pods of other namespaces inherit IP addresses, and must not be taken for members.
+            - --cluster=$(POD_NAMESPACE)
             - --listen=0.0.0.0
             - --seeds=grepvine-nodes.$(POD_NAMESPACE).svc.cluster.local
             - --gossip-resolve-retry=2s

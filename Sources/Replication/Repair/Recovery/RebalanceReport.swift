@@ -8,7 +8,7 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package static let layout = WireLayout(
         Self.init, \.flags, \.epoch, \.settingsVersion, \.copied, \.caughtUp, \.recovering,
         \.dataBytes, \.capacityBytes, \.evictableBytes, \.receivedBytes, \.savedBytes,
-        \.maxUncompressedBytes, \.witnessed)
+        \.maxUncompressedBytes, \.witnessed, \.unconnectable)
 
     /// Properties of the reporting node.
     package struct Flags: OptionSet, WireValue {
@@ -53,6 +53,8 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package var maxUncompressedBytes = RebalanceReport.unlimited
     /// The partitions in which the node has witnesses.
     package var witnessed = PartitionSet()
+    /// The members that answer gossip, but accept no connection from the node.
+    package var unconnectable: [NodeID] = []
 
     private static let unlimited = 1 << 48
     /// An allowance for the originals that stay in the log until the next checkpoint.
@@ -75,6 +77,7 @@ extension RebalanceReport {
             recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })
         }
         witnessed = replica.store.partitionsWithWitnesses
+        unconnectable = context.unconnectableMembers
         dataBytes = replica.store.dataBytes
         savedBytes = max(0, replica.store.savedBytes)
         let policy = context.limits.eviction

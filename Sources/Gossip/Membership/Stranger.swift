@@ -1,0 +1,66 @@
+package import GrepvineDistCore
+
+/// A node that has this node's cluster name, but another cluster ID or none. It is not in the
+/// member table, and its node ID may equal that of a member.
+package struct Stranger: Hashable, Sendable {
+    package let id: NodeID
+    package let clusterID: NodeID
+    /// The source of its latest summary, and when that arrived.
+    package let address: GrepvineAddress
+    package let heardAt: Instant
+    package let theirs: ClusterSummary
+    /// The summary that this node would send to it now.
+    package var ours: ClusterSummary
+    /// The configured seed that leads to it, if there is one.
+    package var seed: GrepvineAddress?
+
+    /// Whether both sides have one seed list. Equal text is not enough, because a host name can
+    /// mean different machines, so the lists must also lead to as many nodes in each cluster.
+    package var hasSameSeeds: Bool {
+        hasEqualSeedDigest && ours.ownSeeds == theirs.seedsInReceiversCluster
+            && ours.seedsInReceiversCluster == theirs.ownSeeds
+            && (ours.ownSeeds > 0 || theirs.ownSeeds > 0)
+    }
+
+    package var hasEqualSeedDigest: Bool {
+        ours.seedDigest != 0 && ours.seedDigest == theirs.seedDigest
+    }
+
+    /// Whether one side is the seed node of the other, which has restarted without its state and
+    /// so has formed a cluster of its own.
+    package var isRestartedSeed: Bool {
+        ours.isReceiverFormerSeed && theirs.isOwnSeed
+            || theirs.isReceiverFormerSeed && ours.isOwnSeed
+    }
+}
+
+/// The strangers that this node has heard from recently, oldest first.
+struct StrangerTable: Sendable {
+    private(set) var entries: [Stranger] = []
+
+    /// Every address of a seed can lead to a stranger, and as many others can call.
+    private static let capacity = 2 * GossipLimit.maxSeedAddresses
+
+    func name(of id: NodeID, in clusterID: NodeID) -> String? {
+        entries.first { $0.id == id && $0.clusterID == clusterID }?.theirs.name
+    }
+
+    /// Adds a stranger in place of earlier entries of its own or at its address.
+    mutating func record(_ stranger: Stranger) {
+        entries.removeAll {
+            $0.id == stranger.id
+                && ($0.clusterID == stranger.clusterID || $0.address == stranger.address)
+        }
+        if entries.count == Self.capacity { entries.removeFirst() }
+        entries.append(stranger)
+    }
+
+    mutating func remove(heardBefore time: Instant) {
+        entries.removeAll { $0.heardAt <= time }
+    }
+
+    /// Forgets a node that has joined this node's cluster.
+    mutating func remove(_ id: NodeID, at address: GrepvineAddress) {
+        entries.removeAll { $0.id == id && $0.address == address }
+    }
+}

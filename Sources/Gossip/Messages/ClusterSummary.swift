@@ -1,0 +1,32 @@
+package import GrepvineDistCore
+
+/// The only message that a node accepts from outside its cluster (rule P5). It describes the
+/// sender's cluster, and how the sender's seeds and members relate to the receiver.
+package struct ClusterSummary: Hashable, Sendable, WireStruct {
+    package static let layout = WireLayout(
+        Self.init, \.name, \.size, \.epoch, \.isDisposable, \.seedDigest, \.ownSeeds,
+        \.seedsInReceiversCluster, \.isOwnSeed, \.isReceiverFormerSeed, \.isReceiverMember)
+
+    /// The name of the sender.
+    package var name: String
+    /// The number of live nodes that have the cluster's topology, and their highest epoch.
+    package var size: UInt16 = 0
+    package var epoch: UInt64 = 0
+    /// Whether none of those nodes has a data directory, and all may evict any key.
+    package var isDisposable = false
+    /// The sender's `MemberMetadata.seedDigest` if most members share it, and otherwise 0.
+    package var seedDigest: UInt64 = 0
+    /// The number of nodes to which the sender's seeds lead in its own cluster, including itself,
+    /// and in the receiver's cluster.
+    var ownSeeds: UInt16 = 0
+    package var seedsInReceiversCluster: UInt16 = 0
+    /// Whether the sender has no seed but itself, and still has the address at which it joined.
+    var isOwnSeed = false
+    /// Whether a seed of the sender leads to the receiver, which has the name of a present or
+    /// former member.
+    var isReceiverFormerSeed = false
+    /// Whether the sender's topology has a member with the receiver's name.
+    package var isReceiverMember = false
+
+    package var isValid: Bool { name.utf8.count <= GossipLimit.maxMemberNameLength }
+}
