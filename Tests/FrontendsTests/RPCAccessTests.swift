@@ -141,8 +141,10 @@ struct RPCAccessTests {
             for certificate in [CertificateIdentity.node, .user("admin"), .user("ann"), nil] {
                 for role in [HandshakeHello.Role.node, .client] {
                     let client = TestRPCClient(test, certificate: certificate)
-                    let failure = try client.greet(
-                        HandshakeHello(role: role, cluster: "grepvine", node: peer, name: "p"))
+                    var hello = HandshakeHello(
+                        role: role, cluster: "grepvine", node: peer, name: "p")
+                    hello.clusterID = test.topology?.clusterID
+                    let failure = try client.greet(hello)
                     let isAdmitted = certificate == .node || certificate == nil && !isRequired
                     #expect(failure?.code == (isAdmitted ? nil : .unauthenticated))
                     #expect(client.session.state == (isAdmitted ? .peer(peer) : .closing))

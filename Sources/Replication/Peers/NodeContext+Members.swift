@@ -74,7 +74,8 @@ extension NodeContext {
             // Until gossip has heard from a peer, only its connection determines whether it is
             // reachable.
             if let seen = gossip.member(id), seen.bootEpoch > 0 {
-                if !peer.liveness.isLive { peer.disconnectedAt = now.instant }
+                let wasAbsent = !peer.liveness.isLive || peer.bootEpoch < seen.bootEpoch
+                if wasAbsent { peer.disconnectedAt = now.instant }
                 peer.liveness = seen.liveness
             }
             peer.isInOtherZone = isInOtherZone(id)
@@ -243,7 +244,7 @@ extension NodeContext {
                 theirs: hello.cluster,
                 theirsID: hello.clusterID)
         }
-        if hello.role == .node, hello.clusterID != gossipClusterID {
+        if hello.node != nil, hello.clusterID != gossipClusterID {
             let name = hello.clusterID == nil ? hello.name : configuration.name
             return .notApplied(.notReady, "node \(name) has not found its cluster yet")
         }
