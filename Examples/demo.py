@@ -20,7 +20,7 @@ def check(command, expected="", node=None, fails=False, is_shown=True):
         code, output = run("sh", "-c", f"exec 2>&1; {command}", cwd=ROOT, timeout=TIMEOUT)
         if is_shown:
             print(f"$ {command}\n{output.rstrip()}")
-        return not re.search("timed-out|^NOREPLICAS", output) and (code, output)
+        return not re.search("timed-out|^NOREPLICAS|^INDETERMINATE", output) and (code, output)
 
     command += f" --server {node.address}" if node else ""
     code, output = wait_until(f"`{command}` finishes in time", attempt, TIMEOUT)

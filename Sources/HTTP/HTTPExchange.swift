@@ -137,9 +137,11 @@ final class HTTPExchange {
     /// Ends the request with a problem, which is the response unless another has begun.
     func fail(_ problem: HTTPProblem, _ output: inout IOBuffer) {
         guard !isFinished else { return }
-        var problem = route?.changesData == true ? problem.forWrite : problem
+        let isIngest = route?.name == "ingest"
+        var problem =
+            route?.changesData == true ? problem.forWrite(isAtLeastOnce: isIngest) : problem
         if problem.status == 400, let route { problem.status = route.badRequestStatus }
-        if route?.name == "ingest" { problem.report(handler?.progress ?? IngestResult()) }
+        if isIngest { problem.report(handler?.progress ?? IngestResult()) }
         abandon(problem)
         guard call.status == nil else {
             handler?.endResponse(with: problem, &call, &output)

@@ -8,6 +8,8 @@ struct HTTPProblem: Error, Equatable {
     let code: String
     var detail: String
     var headers: [HTTPHeader] = []
+    /// Whether the request has certainly changed nothing.
+    private var isDefinite = true
     /// The counts and errors of an ingest request.
     var ingestResult: IngestResult?
 
@@ -21,7 +23,7 @@ struct HTTPProblem: Error, Equatable {
     }
 
     init(_ failure: GrepvineError) {
-        let status = Self.status(of: failure.code)
+        let status = Self.status(of: failure.protocolCode)
         let headers: [HTTPHeader] =
             switch status {
             case 401:
@@ -32,6 +34,7 @@ struct HTTPProblem: Error, Equatable {
             default: []
             }
         self.init(status, failure.code.rawValue, failure.message, headers: headers)
+        isDefinite = failure.isDefinite
     }
 
     static func badRequest(_ detail: String) -> HTTPProblem {
@@ -51,10 +54,14 @@ struct HTTPProblem: Error, Equatable {
     /// The outcome of a request whose connection closed. It is only counted and logged.
     static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")
 
-    /// The problem as the response to a request that changes data. A timeout becomes 503, because
-    /// log shippers repeat a request after 503 but may drop its data after 504.
-    var forWrite: HTTPProblem {
-        status == 504 ? HTTPProblem(503, code, detail, headers: headers + [Self.retryAfter]) : self
+    /// The problem as the response to a request that changes data. Its status is 503 if the request
+    /// may be sent again, and 504 if its outcome is unknown.
+    ///
+    /// - Parameter isAtLeastOnce: Whether the sender must repeat the request even then. Log shippers
+    ///   do so after 503, but may drop their data after 504.
+    func forWrite(isAtLeastOnce: Bool) -> HTTPProblem {
+        guard status == 504, isDefinite || isAtLeastOnce else { return self }
+        return HTTPProblem(503, code, detail, headers: headers + [Self.retryAfter])
     }
 
     static let retryAfter = HTTPHeader("retry-after", "1")
@@ -73,7 +80,7 @@ struct HTTPProblem: Error, Equatable {
         case .notReady, .overloaded, .unavailable, .stale, .notOwner, .clockSkew, .disconnected,
             .cancelled:
             503
-        case .timedOut: 504
+        case .timedOut, .indeterminate: 504
         default: 500
         }
     }

@@ -92,7 +92,11 @@ extension HTTPRoute {
             .problem(429, "The caller has reached a limit.", headers: retry),
             .problem(503, "The cluster cannot serve the request now.", headers: retry),
         ]
-        if !changesData { all.append(.problem(504, "The replicas did not reply in time.")) }
+        if !changesData {
+            all.append(.problem(504, "The replicas did not reply in time."))
+        } else if name != "ingest" {
+            all.append(.problem(504, "The request may have been applied."))
+        }
         if case .none = body { return all }
         return all + [.problem(415, "The content type or encoding is not supported.")]
     }

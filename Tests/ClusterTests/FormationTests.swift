@@ -71,8 +71,8 @@ extension ClusterTests {
                 try #require(try redis.call("CONSISTENCY", "ALL") == .ok)
                 try #require(try redis.call("SET", "k", "v") == .ok)
                 try #require(try redis.call("GET", "k").text == "v")
-                let text = try redis.call("CLUSTER", "INFO").text ?? ""
-                try #require(text.contains("cluster_size:1\r\n"))
+                let text = try redis.call("INFO", "grepvine").text ?? ""
+                try #require(text.contains("members:1\r\n"))
             }
         }
 

@@ -57,6 +57,31 @@ struct JointQuorumTests {
         #expect(step == .finish(.written(version(5), acks: needed)))
     }
 
+    /// A write that began with three owners, and continues with the fourth as a move's destination.
+    private static func writeFromBeforeJointPhase() -> WriteCoordinator {
+        var write = WriteCoordinator(owners: nodes(3), level: .quorum, version: version(5))
+        write.reroute(to: nodes(4), rule: .joint, destination: nodes(4)[3])
+        return write
+    }
+
+    @Test("a write that two old owners hold is chosen once the others have moved past it (M8)")
+    func chosenBeforeJointPhase() {
+        var write = Self.writeFromBeforeJointPhase()
+        let step = Self.receive(
+            [Self.newer, .accepted, .accepted, Self.newer], from: nodes(4), &write)
+        #expect(step == .finish(.written(version(5), acks: 4)))
+    }
+
+    @Test("a write that only one old owner and the destination hold has lost to a newer one (M8)")
+    func lostBeforeJointPhase() {
+        var write = Self.writeFromBeforeJointPhase()
+        let step = Self.receive(
+            [Self.newer, Self.newer, .accepted, .accepted], from: nodes(4), &write)
+        #expect(step == .wait && write.needsQuorumRead)
+        #expect(
+            write.receiveQuorumRead(version(9)) == .finish(.conflict(version(9), isDefinite: true)))
+    }
+
     @Test("a request in a joint phase is refused without a joint quorum of live owners (W5)")
     func availability() {
         func failure(live: Int) -> QuorumFailure? {

@@ -198,6 +198,7 @@ struct SingleNodeTests {
             $0.cluster = "orchard"
             $0.zone = "attic"
             $0.respPort = 7000
+            $0.respMode = .cluster
         }
         let client = TestRedisClient(test)
         #expect(try client.value("SET k v") == .simple("OK"))

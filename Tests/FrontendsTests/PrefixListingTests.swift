@@ -110,6 +110,33 @@ struct PrefixListingTests {
         names.filter { name in prefixes.contains { name.hasPrefix($0) } }.sorted()
     }
 
+    @Test("SCAN in a script reads its page, and its pages have each key once", arguments: [1, 3])
+    func pagesOfScripts(replicas: Int) throws {
+        let fixture = try Fixture(replicas: replicas)
+        var cursor = "0"
+        var found: [String] = []
+        repeat {
+            let before = fixture.visited
+            let reply = fixture.call("EVAL return(redis.call('scan',ARGV[1])) 0 \(cursor)")
+            #expect(fixture.visited - before < 8000)
+            cursor = try #require(reply.first)
+            try #require(reply.count == 1001, "\(cursor)")
+            found += reply.dropFirst()
+        } while cursor != "0"
+        #expect(found.sorted() == Self.names.sorted())
+    }
+
+    @Test("a loop of SCAN in one script sees its own writes, and lists each key a few times")
+    func loopOfScript() throws {
+        let fixture = try Fixture(replicas: 1)
+        let script = """
+            redis.call('set','new',1) redis.call('del','t0:0','t1:1') local c,n='0',0
+            repeat local page=redis.call('scan',c) c,n=page[1],n+#page[2] until c=='0' return n
+            """
+        #expect(fixture.call("EVAL \(script.replacing(" ", with: "\t")) 0") == [":19999"])
+        #expect(fixture.visited < 100_000)
+    }
+
     @Test("a narrow prefix reads its own records and the new ones", arguments: 1...3)
     func narrow(replicas: Int) throws {
         let fixture = try Fixture(replicas: replicas)

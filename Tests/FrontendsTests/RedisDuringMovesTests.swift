@@ -67,7 +67,7 @@ struct RedisDuringMovesTests {
 
     @Test("a node that has left still gets messages, and names itself in CLUSTER NODES")
     func leftNode() throws {
-        let cluster = ThreeNodeCluster(owners: 1)
+        let cluster = ThreeNodeCluster(owners: 1) { $0.respMode = .cluster }
         let subscriber = TestRedisClient(cluster.nodes[2])
         _ = subscriber.call("SUBSCRIBE", "news")
         cluster.install(cluster.topology(ownedBy: [1], without: 2))

@@ -134,7 +134,7 @@ struct RequestMetricsTests {
         cluster.isolated = [1, 2]
         _ = cluster.call([["SET", "k", "v"]])
         cluster.advance(.seconds(6))
-        #expect(cluster.client.proceed().hasPrefix("-NOREPLICAS"))
+        #expect(cluster.client.proceed().hasPrefix("-INDETERMINATE"))
         #expect(errors(cluster.nodes[0]) == ["redis timed-out": 1])
         #expect(summary(cluster.nodes[0]) == ["set": "1/1/6000000000"])
     }

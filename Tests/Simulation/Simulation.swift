@@ -165,6 +165,7 @@ extension Simulator {
     private func countKindOfRun() {
         if plan.machineCount == 1 { count("run on one node") }
         if plan.topologyScript != nil { count("run with topology changes") }
+        if plan.isFaultless { count("run without faults") }
         if plan.splitsCache { count("run with a split cache") }
         if plan.hasWitnesses { count("run with witnesses") }
         if plan.replicas == 5 { count("run with five replicas") }

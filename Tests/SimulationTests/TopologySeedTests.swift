@@ -27,6 +27,13 @@ struct TopologySeedTests {
         #expect(coverage["script: \(scenario.rawValue)"] == 1)
     }
 
+    @Test("joins and leaves without a fault fail no Redis command (M8)")
+    func plannedChanges() {
+        for seed in Self.seeds(4, where: { plan, _ in plan.isFaultless }) {
+            #expect(Self.coverage(of: seed)["run without faults"] == 1)
+        }
+    }
+
     @Test("the replicas of a destroyed machine are restored (M5)")
     func removal() throws {
         let seed = try #require(Self.seeds(1) { $1.steps == [.remove] }.first)

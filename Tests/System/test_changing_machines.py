@@ -55,6 +55,31 @@ def test_a_stopped_node_leaves_unless_that_is_turned_off(new_cluster):
     assert second.metrics()["topology_members"] == 2
 
 
+@pytest.mark.parametrize("flags", [CACHE, ()], ids=["cache", "store"])
+def test_joins_and_leaves_fail_no_atomic_command(new_cluster, flags):
+    cluster = new_cluster(*flags)
+    first, *others = cluster.start(3)
+    script = "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])"
+    commands = [command for key in KEYS[:100] for command in (
+        ("HSET", f"hash:{key}", "data", "value"), ("INCR", key), ("MULTI",), ("INCR", f"a:{key}"),
+        ("INCR", f"b:{key}"), ("EXEC",), ("EVAL", script, 2, f"a:{key}", f"b:{key}"))]
+    errors, rounds = [], []
+
+    def send():
+        with Connection(first.resp) as connection:
+            errors.extend(each for each in connection.pipeline(commands)
+                          if isinstance(each, ReplyError))
+        rounds.append(1)
+
+    with repeating(send):
+        for _ in range(3):
+            others += cluster.start(1)
+            stop(cluster, others.pop(0))
+    assert errors == []
+    assert call(first.resp, "MGET", KEYS[0], f"a:{KEYS[0]}") == [
+        b"%d" % len(rounds), b"%d" % (2 * len(rounds))]
+
+
 def test_a_node_with_only_seeds_does_not_keep_the_others_from_forming(new_cluster):
     cluster = new_cluster()
     founders = cluster.create(3)

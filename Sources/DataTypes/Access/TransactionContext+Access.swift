@@ -21,27 +21,59 @@ extension TransactionContext {
     mutating func visibleKeys(
         matching pattern: [UInt8], to command: String
     ) throws(CommandFailure) -> [GrepvineKey] {
-        try withListing(matching: pattern, for: command) { $0.keys }
+        let id = try listingID(pattern, command)
+        return try withListing(id, window: nil) { $0.keys }
     }
 
-    /// Calls `body` with the current listing of those keys.
-    mutating func withListing<Result>(
-        matching pattern: [UInt8], for command: String, _ body: (inout VisibleKeys) -> Result
-    ) throws(CommandFailure) -> Result {
-        let scope = permissions?.rights.scope(for: CommandDefinition.rule(of: command))
+    /// The factor by which each window of a scan exceeds the one before. Every window makes the
+    /// transaction run again, so a loop over all keys takes linear time only if they grow.
+    private static let windowGrowth = 8
+
+    /// Returns a page of SCAN and the next cursor. It lists no more keys than the page needs, unless
+    /// the transaction has asked for pages before.
+    mutating func page(
+        matching pattern: [UInt8], from start: ScanPosition, count: Int
+    ) throws(CommandFailure) -> (keys: [GrepvineKey], next: ScanPosition?) {
+        let id = try listingID(pattern, "scan")
+        var window =
+            visibleListings[id]?.window
+            ?? KeySelection.Window(from: start.partition, minKeys: count)
+        while true {
+            if window.first <= start.partition {
+                let page = try withListing(id, window: window) {
+                    $0.page(from: start, count: count)
+                }
+                guard let end = end(of: id.selection(in: window)) else { return page }
+                if let next = page.next, next.partition < end { return page }
+            }
+            let grown = min(window.minKeys, .max / Self.windowGrowth) * Self.windowGrowth
+            window = KeySelection.Window(from: start.partition, minKeys: max(count, grown))
+        }
+    }
+
+    private func listingID(_ pattern: [UInt8], _ command: String) throws(CommandFailure)
+        -> VisibleKeys.ID
+    {
         let glob = RedisGlob.simplified(pattern)
         if let text = RedisGlob.lengthError(glob) { throw .error(text) }
-        let id = VisibleKeys.ID(selection: .matching(glob, database: database), command: command)
+        return VisibleKeys.ID(pattern: glob, database: database, command: command)
+    }
+
+    /// Calls `body` with the current listing of the keys that a command may show to the caller.
+    private mutating func withListing<Result>(
+        _ id: VisibleKeys.ID, window: KeySelection.Window?, _ body: (inout VisibleKeys) -> Result
+    ) throws(CommandFailure) -> Result {
+        let scope = permissions?.rights.scope(for: CommandDefinition.rule(of: id.command))
+        let selection = id.selection(in: window)
         var listing: VisibleKeys
-        if let known = visibleListings.removeValue(forKey: id) {
+        if let known = visibleListings.removeValue(forKey: id), known.window == window {
             listing = known
         } else {
-            let found = try keys(id.selection)
-            let visible = found.filter { scope?.contains($0.bytes) != false }
-            listing = VisibleKeys(visible, updateCount: toggledKeys.count)
+            let visible = try keys(selection).filter { scope?.contains($0.bytes) != false }
+            listing = VisibleKeys(visible, in: window, updateCount: toggledKeys.count)
         }
         for key in toggledKeys[listing.updateCount...] where scope?.contains(key.bytes) != false {
-            listing.update(key, exists: id.selection.includes(key, currentValue(of: key)))
+            listing.update(key, exists: selection.includes(key, currentValue(of: key)))
         }
         listing.updateCount = toggledKeys.count
         defer { visibleListings[id] = listing }

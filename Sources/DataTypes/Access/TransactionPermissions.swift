@@ -3,7 +3,7 @@ package import GrepvineDistCore
 /// The user on whose behalf a transaction runs, with the rights that it had at the start.
 package struct TransactionPermissions: Hashable, Sendable {
     let user: String
-    let rights: Permissions
+    package let rights: Permissions
 
     /// Returns nil if the user has all rights, so that nothing needs to be checked.
     package init?(user: String, rights: Permissions) {

@@ -68,13 +68,6 @@ struct NameHashSortKey: ChunkSortKey {
         number = encoded.reduce(0) { $0 &* 10 &+ UInt64($1 &- 48) }
     }
 
-    /// Parses a SCAN cursor. Returns nil if the argument is not a valid cursor.
-    init?(cursor argument: [UInt8]) {
-        guard (1...15).contains(argument.count), argument.allSatisfy({ (48...57).contains($0) })
-        else { return nil }
-        self.init(encoded: argument[...])
-    }
-
     var encoded: [UInt8] { Array(String(number).utf8) }
 
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }

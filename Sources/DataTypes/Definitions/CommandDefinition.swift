@@ -11,9 +11,8 @@ package final class CommandDefinition: Sendable {
         /// The timeout is the first argument, in seconds. `lastArgument` also uses seconds.
         case firstArgument
         case lastArgument
-        /// The timeout follows BLOCK, in milliseconds. The option lies between position `from` and
-        /// STREAMS.
-        case blockOption(from: Int)
+        /// The timeout follows the option BLOCK, in milliseconds.
+        case blockOption
     }
 
     /// A way to run a command other than through its handler.

@@ -162,11 +162,15 @@ extension AtomicCommand {
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let time = try fieldExpiry(unit, arguments, at: 1, context)
-            let condition = try arguments.option(2)
-            let hasCondition = ["NX", "XX", "GT", "LT"].contains(condition)
-            let names = try fieldArguments(arguments, hasCondition ? 3 : 2)
+            var options: Set<String> = []
+            var reader = OptionReader(arguments, from: 2)
+            while ExpiryConditions.names.contains(try arguments.option(reader.index)) {
+                options.insert(try reader.keyword())
+            }
+            let conditions = try ExpiryConditions(options)
+            let names = try fieldArguments(arguments, reader.index)
             return try changeExpiry(of: names, in: &value, context) { expiry in
-                guard ExpiryArgument.allows(condition, time, replacing: expiry) else { return 0 }
+                guard conditions.allow(time, replacing: expiry) else { return 0 }
                 expiry = time
                 return time <= context.now ? 2 : 1
             }

@@ -43,20 +43,25 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
-            let option = try arguments.option(1)
-            var (index, expiry): (Int, GrepvineTime?) = (1, nil)
-            switch option {
-            case "FIELDS": break
-            case "PERSIST": index = 2
-            case "EX", "PX", "EXAT", "PXAT":
-                index = 3
-                expiry = try fieldExpiry(option, arguments, at: 2, context)
-            default: throw .syntax
+            var change: String?
+            var expiry: GrepvineTime?
+            var reader = OptionReader(arguments, from: 1)
+            while try arguments.option(reader.index) != "FIELDS" {
+                let option = try reader.keyword()
+                guard change == nil || change == option else { throw .syntax }
+                change = option
+                switch option {
+                case "PERSIST": break
+                case "EX", "PX", "EXAT", "PXAT":
+                    expiry = try fieldExpiry(option, arguments, at: reader.advance(), context)
+                default: throw .syntax
+                }
             }
-            let found = try hash.elements(named: fieldArguments(arguments, index))
+            var found = try hash.elements(named: fieldArguments(arguments, reader.index))
+            if let expiry, expiry <= context.now { found = takingOnce(found) }
             let values = CommandReply.array(found.map(reply))
             try values.checkSize(context.maxReplySize)
-            guard index > 1 else { return values }
+            guard change != nil else { return values }
             try hash.set(
                 found.compactMap { $0.map { CollectionElement($0.name, $0.value, expiry: expiry) } }
             )
@@ -70,12 +75,19 @@ extension AtomicCommand {
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             let names = try fieldArguments(arguments, 1)
-            let values = CommandReply.array(try hash.elements(named: names).map(reply))
+            let values = CommandReply.array(takingOnce(try hash.elements(named: names)).map(reply))
             try values.checkSize(context.maxReplySize)
             try hash.remove(names)
             return values
         },
     ]
+
+    /// Returns the fields as a command sees them that deletes each in turn: a field that is named
+    /// again no longer exists.
+    private static func takingOnce(_ fields: [CollectionElement?]) -> [CollectionElement?] {
+        var taken: Set<[UInt8]> = []
+        return fields.map { field in field.flatMap { taken.insert($0.name).inserted ? $0 : nil } }
+    }
 
     /// Parses the time argument of a field's expiry. Unlike a key's, it may be 0, which deletes the
     /// field.

@@ -18,16 +18,35 @@ package enum ExpiryArgument {
         return GrepvineTime(milliseconds: max(1, time))
     }
 
-    /// Whether the option NX, XX, GT or LT lets `time` replace the expiry `old`. For GT and LT, no
-    /// expiry counts as an infinite time to live.
-    static func allows(_ option: String, _ time: GrepvineTime, replacing old: GrepvineTime?) -> Bool
-    {
-        switch option {
-        case "NX": old == nil
-        case "XX": old != nil
-        case "GT": old.map { time > $0 } ?? false
-        case "LT": old.map { time < $0 } ?? true
-        default: true
+}
+
+/// The options NX, XX, GT and LT of EXPIRE, HEXPIRE and their variants.
+struct ExpiryConditions {
+    static let names = ["NX", "XX", "GT", "LT"]
+
+    private let options: Set<String>
+
+    /// Throws if the options exclude each other.
+    init(_ options: Set<String>) throws(CommandFailure) {
+        if options.contains("NX"), options.count > 1 {
+            throw .error("ERR NX and XX, GT or LT options at the same time are not compatible")
+        }
+        if options.contains("GT"), options.contains("LT") {
+            throw .error("ERR GT and LT options at the same time are not compatible")
+        }
+        self.options = options
+    }
+
+    /// Whether `time` may replace the expiry `old`. For GT and LT, no expiry counts as an infinite
+    /// time to live.
+    func allow(_ time: GrepvineTime, replacing old: GrepvineTime?) -> Bool {
+        options.allSatisfy { option in
+            switch option {
+            case "NX": old == nil
+            case "XX": old != nil
+            case "GT": old.map { time > $0 } ?? false
+            default: old.map { time < $0 } ?? true
+            }
         }
     }
 }
@@ -93,19 +112,13 @@ extension AtomicCommand {
             var options: Set<String> = []
             for index in 2..<max(2, arguments.count) {
                 let option = try arguments.option(index)
-                guard ["NX", "XX", "GT", "LT"].contains(option) else {
+                guard ExpiryConditions.names.contains(option) else {
                     throw .error("ERR Unsupported option \(option)")
                 }
                 options.insert(option)
             }
-            if options.contains("NX"), options.count > 1 {
-                throw .error("ERR NX and XX, GT or LT options at the same time are not compatible")
-            }
-            if options.contains("GT"), options.contains("LT") {
-                throw .error("ERR GT and LT options at the same time are not compatible")
-            }
-            guard let stored = value,
-                options.allSatisfy({ ExpiryArgument.allows($0, time, replacing: stored.expiry) })
+            let conditions = try ExpiryConditions(options)
+            guard let stored = value, conditions.allow(time, replacing: stored.expiry)
             else { return .flag(false) }
             if time <= context.now { value = nil } else { value?.expiry = time }
             return .flag(true)

@@ -42,8 +42,7 @@ package enum MovableKeys: Hashable, Sendable {
     /// The keys follow a `numkeys` argument at this position: `ZUNION 2 a b`.
     case afterNumKeys(Int)
     /// The keys follow STREAMS and precede the same number of entry IDs: `XREAD STREAMS a b 0 0`.
-    /// The search for STREAMS starts at `from`, because a consumer group may have that name.
-    case afterStreams(from: Int)
+    case afterStreams
     /// The key follows the last STORE or STOREDIST: `SORT a STORE b`. Options start at `from`.
     case afterStore(from: Int)
 
@@ -60,10 +59,8 @@ package enum MovableKeys: Hashable, Sendable {
                 return 0..<0
             }
             return position + 1..<position + 1 + min(Int(clamping: keys), count - position - 1)
-        case .afterStreams(let start):
-            let keyword = (start..<max(start, count)).first {
-                Self.isOption(argument($0), "STREAMS")
-            }
+        case .afterStreams:
+            let keyword = Self.streamOptions(in: 1..<max(1, count), argument)["STREAMS"]
             guard let first = keyword.map({ $0 + 1 }) else { return 0..<0 }
             return first..<first + (count - first) / 2
         case .afterStore(let start):
@@ -71,6 +68,23 @@ package enum MovableKeys: Hashable, Sendable {
                 .last { $0.option.hasPrefix("STORE") }
             return target.map { $0.position..<$0.position + 1 } ?? 0..<0
         }
+    }
+
+    /// Returns the position of STREAMS and of the last BLOCK among the options of XREAD or
+    /// XREADGROUP. The name of a group or consumer is never taken for an option.
+    package static func streamOptions(in positions: Range<Int>, _ argument: (Int) -> [UInt8])
+        -> [String: Int]
+    {
+        var found: [String: Int] = [:]
+        var position = positions.lowerBound
+        while position < positions.upperBound, found["STREAMS"] == nil {
+            let text = argument(position)
+            for option in ["BLOCK", "STREAMS"] where isOption(text, option) {
+                found[option] = position
+            }
+            position += isOption(text, "GROUP") ? 3 : 1
+        }
+        return found
     }
 
     /// Finds the options of SORT and GEORADIUS that take a key or a pattern, with the positions of

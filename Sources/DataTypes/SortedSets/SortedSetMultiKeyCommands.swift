@@ -94,11 +94,10 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             let keys = try keys(arguments, countAt: 1)
             var limit = 0
-            if arguments.count > keys.count + 2 {
-                guard arguments.count == keys.count + 4,
-                    try arguments.option(keys.count + 2) == "LIMIT"
-                else { throw .syntax }
-                limit = try arguments.count(keys.count + 3)
+            var reader = OptionReader(arguments, from: keys.count + 2)
+            while let option = try reader.next() {
+                guard option == "LIMIT", !reader.isAtEnd else { throw .syntax }
+                limit = try reader.count()
                 guard limit >= 0 else { throw .error("ERR LIMIT can't be negative") }
             }
             let options = SetOperationOptions(keys, onlySets: group == "set")

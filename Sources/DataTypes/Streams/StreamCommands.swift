@@ -197,16 +197,16 @@ extension AtomicCommand {
             }
             guard maxLength >= 0 else { throw .error("ERR The MAXLEN argument must be >= 0.") }
             index += 1
-            guard index + 1 < arguments.count, try arguments.option(index) == "LIMIT" else {
-                return
+            while index + 1 < arguments.count, try arguments.option(index) == "LIMIT" {
+                let count = try arguments.count(index + 1)
+                guard count >= 0 else { throw .error("ERR The LIMIT argument must be >= 0.") }
+                guard modifier == "~" else {
+                    throw .error(
+                        "ERR syntax error, LIMIT cannot be used without the special ~ option")
+                }
+                index += 2
+                limit = count > 0 ? count : .max
             }
-            let count = try arguments.count(index + 1)
-            guard count >= 0 else { throw .error("ERR The LIMIT argument must be >= 0.") }
-            guard modifier == "~" else {
-                throw .error("ERR syntax error, LIMIT cannot be used without the special ~ option")
-            }
-            index += 2
-            if count > 0 { limit = count }
         }
 
         /// Returns the number of entries to keep, once any new entry has been added.
@@ -227,11 +227,10 @@ extension AtomicCommand {
             let range = try StreamIDRange(
                 arguments.copy(reversed ? 2 : 1), arguments.copy(reversed ? 1 : 2))
             var limit = Int.max
-            if arguments.count > 3 {
-                guard arguments.count == 5, try arguments.option(3) == "COUNT" else {
-                    throw .syntax
-                }
-                limit = max(0, try arguments.count(4))
+            var reader = OptionReader(arguments, from: 3)
+            while let option = try reader.next() {
+                guard option == "COUNT", !reader.isAtEnd else { throw .syntax }
+                limit = max(0, try reader.count())
             }
             let found = try StreamValue(value).entries(
                 from: range.first, through: range.last, limit: limit, reversed: reversed)

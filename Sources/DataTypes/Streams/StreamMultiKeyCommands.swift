@@ -7,11 +7,11 @@ extension TransactionContext {
         .multiKey(
             "xread", -4, (0, 0, 0), "stream",
             "Returns the entries after the given IDs from one or more streams, optionally"
-                + " blocking.", movable: .afterStreams(from: 1), write: false,
-            blocking: .blockOption(from: 1), traits: .returnsSelection
+                + " blocking.", movable: .afterStreams, write: false,
+            blocking: .blockOption, traits: .returnsSelection
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            let options = try ReadOptions(arguments, from: 1)
+            let options = try ReadOptions(arguments, hasGroup: false)
             try transaction.prepare(options.keys.map { GrepvineKey($0) })
             // Resolve `$` on the first attempt only, so that retries of a blocked XREAD see the
             // entries added since.
@@ -40,7 +40,7 @@ extension TransactionContext {
             "xreadgroup", -7, (0, 0, 0), "stream",
             "Delivers new or pending stream entries to a consumer of a group, optionally"
                 + " blocking.",
-            movable: .afterStreams(from: 4), blocking: .blockOption(from: 4), readGroup),
+            movable: .afterStreams, blocking: .blockOption, readGroup),
         .multiKey(
             "xgroup", -2, (2, 2, 1), "stream",
             "Creates, changes and deletes consumer groups and their consumers.",
@@ -55,16 +55,17 @@ extension TransactionContext {
             describe),
     ]
 
-    /// The arguments of XREAD and XREADGROUP: `[COUNT N] [BLOCK MILLISECONDS] [NOACK] STREAMS KEY…
-    /// ID…`.
+    /// The arguments of XREAD and XREADGROUP: `[GROUP NAME CONSUMER] [COUNT N] [BLOCK MILLISECONDS]
+    /// [NOACK] STREAMS KEY… ID…`.
     private struct ReadOptions {
         let keys: [[UInt8]]
         let ids: [[UInt8]]
         var limit = Int.max
         var isNoAck = false
+        var group: (name: [UInt8], consumer: [UInt8])?
 
-        init(_ arguments: CommandArguments, from start: Int) throws(CommandFailure) {
-            var reader = OptionReader(arguments, from: start)
+        init(_ arguments: CommandArguments, hasGroup: Bool) throws(CommandFailure) {
+            var reader = OptionReader(arguments, from: 1)
             while case let option = try reader.keyword(), option != "STREAMS" {
                 switch option {
                 case "COUNT":
@@ -72,7 +73,8 @@ extension TransactionContext {
                     limit = count > 0 ? count : .max
                 case "BLOCK":
                     guard try reader.integer() >= 0 else { throw .error("ERR timeout is negative") }
-                case "NOACK" where start > 1: isNoAck = true
+                case "GROUP" where hasGroup: group = (try reader.bytes(), try reader.bytes())
+                case "NOACK" where hasGroup: isNoAck = true
                 default: throw .syntax
                 }
             }
@@ -89,9 +91,8 @@ extension TransactionContext {
 
     private static let readGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
-        guard try arguments.option(1) == "GROUP" else { throw .syntax }
-        let (group, consumer) = (try arguments.copy(2), try arguments.copy(3))
-        let options = try ReadOptions(arguments, from: 4)
+        let options = try ReadOptions(arguments, hasGroup: true)
+        guard let (group, consumer) = options.group else { throw .syntax }
         try transaction.prepare(options.keys.map { GrepvineKey($0) })
         let now = transaction.context.now.milliseconds
         var replies: [CommandReply] = []

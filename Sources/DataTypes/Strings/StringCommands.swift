@@ -194,7 +194,9 @@ extension AtomicCommand {
                 guard [.bytes, .text, .json].contains(type) else { throw .syntax }
                 new = StoredValue(new.bytes, type, expiry: new.expiry)
             case "NX", "XX", "IFEQ":
-                guard condition == nil else { throw .syntax }
+                guard condition == nil || condition == option && option != "IFEQ" else {
+                    throw .syntax
+                }
                 condition = option
                 guard option == "IFEQ" else { break }
                 guard !reader.isAtEnd else { throw .syntax }

@@ -17,7 +17,7 @@ package struct Transaction: Hashable, Sendable {
     /// The versions that WATCH returned. The transaction does not run if a key has changed since.
     package var watched: [GrepvineKey: GrepvineVersion] = [:]
     /// The keys that have been listed for the transaction so far, as for KEYS or FLUSHDB.
-    package var listings: [KeySelection: [GrepvineKey]] = [:]
+    package var listings: [KeySelection: KeyListing] = [:]
     /// How long a blocking command such as BLPOP waits for data. One run of such a command replies
     /// with an `EmptyResult` in place of null.
     package var blockTimeout: Duration?

@@ -46,7 +46,7 @@ extension TransactionContext {
 /// inside a transaction or script.
 extension CommandDefinition {
     static let shared = [
-        flushdb, flushall, mget, mset, keys, scan, dbsize, randomkey, time, publish, ping,
+        flushdb, flushall, mget, mset, keys, scan, dbsize, randomkey, time, publish, spublish, ping,
         echo, select,
     ]
 
@@ -143,26 +143,13 @@ extension CommandDefinition {
         ])
     }
 
-    package static let publish = multiKey(
-        "publish", 3, (0, 0, 0), "pubsub",
-        "Publishes a message to the subscribers of a channel on every node.", write: false,
-        traits: [.fast, .publishes], reach: .channel
-    ) {
-        (transaction, arguments) throws(CommandFailure) in
-        let channel = try arguments.copy(1)
-        guard channel.count <= TransactionContext.maxChannelLength else {
-            throw .error(
-                "ERR channel name is \(channel.count) bytes, the limit is"
-                    + " \(TransactionContext.maxChannelLength)")
-        }
-        let (payload, limit) = (try arguments.copy(2), transaction.context.maxValueSize)
-        guard payload.count <= limit else {
-            throw .error("ERR message is \(payload.count) bytes, the limit is \(limit)")
-        }
-        transaction.messages.append((channel, payload))
-        transaction.meter.growth += channel.count + payload.count
-        return .count(transaction.receivers[channel] ?? 0)
-    }
+    package static let publish = publishCommand(
+        "publish", "Publishes a message to the subscribers of a channel on every node.",
+        channelPrefix: [])
+
+    package static let spublish = publishCommand(
+        "spublish", "Publishes a message to the subscribers of a shard channel on every node.",
+        channelPrefix: ShardChannel.prefix)
 
     package static let ping = multiKey(
         "ping", -1, (0, 0, 0), "connection", "Returns PONG, or the given message.", write: false,
@@ -181,6 +168,31 @@ extension CommandDefinition {
         (_, arguments) throws(CommandFailure) in .bytes(try arguments.copy(1))
     }
 
+    private static func publishCommand(_ name: String, _ summary: String, channelPrefix: [UInt8])
+        -> CommandDefinition
+    {
+        multiKey(
+            name, 3, (0, 0, 0), "pubsub", summary, write: false, traits: [.fast, .publishes],
+            reach: .channel
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            let name = try arguments.copy(1)
+            let maxLength = TransactionContext.maxChannelLength - channelPrefix.count
+            guard name.count <= maxLength else {
+                throw .error("ERR channel name is \(name.count) bytes, the limit is \(maxLength)")
+            }
+            let payload = try arguments.copy(2)
+            let limit = transaction.context.maxValueSize
+            guard payload.count <= limit else {
+                throw .error("ERR message is \(payload.count) bytes, the limit is \(limit)")
+            }
+            let channel = channelPrefix + name
+            transaction.messages.append((channel, payload))
+            transaction.meter.growth += channel.count + payload.count
+            return .count(transaction.receivers[channel] ?? 0)
+        }
+    }
+
     private static func script(_ name: String, _ summary: String, byHash: Bool, write: Bool)
         -> CommandDefinition
     {
@@ -189,21 +201,19 @@ extension CommandDefinition {
             route: .script(byHash: byHash))
     }
 
-    /// Implements SCAN in a transaction. It returns keys in the order of their name hashes, in
-    /// pages of at least 1,000. The cursor is the hash at which to resume, so a script can continue
-    /// the scan in a later call.
+    /// Implements SCAN in a transaction. It returns keys in the order of their `ScanPosition`, in
+    /// pages of at least 1,000, so a script can continue the scan in a later call.
     private static func scanPage(
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
-        guard let start = NameHashSortKey(cursor: try arguments.copy(1)) else {
+        guard let start = ScanPosition(cursor: try arguments.copy(1)) else {
             throw .error("ERR invalid cursor")
         }
         let options = try ScanOptions(arguments.all)
         let pattern = options.pattern ?? [UInt8(ascii: "*")]
         var found: [CommandReply] = []
-        let (names, next) = try transaction.withListing(matching: pattern, for: arguments.name) {
-            $0.page(from: start, count: max(options.count, 1000))
-        }
+        let (names, next) = try transaction.page(
+            matching: pattern, from: start, count: max(options.count, 1000))
         if options.type != nil { try transaction.prepare(names) }
         for key in names {
             if let type = options.type,
@@ -213,7 +223,7 @@ extension CommandDefinition {
             }
             found.append(.bytes(transaction.name(of: key)))
         }
-        return .array([.bytes(next?.encoded ?? [UInt8(ascii: "0")]), .array(found)])
+        return .array([.text(String(next?.number ?? 0)), .array(found)])
     }
 
     /// Returns the handler of a command that counts how many of its keys exist.

@@ -81,7 +81,7 @@ package struct TransactionContext: Sendable {
     package private(set) var context: AtomicCommand.Context
 
     private let inputs: TransactionInputs
-    private let listings: [KeySelection: [GrepvineKey]]
+    private let listings: [KeySelection: KeyListing]
     private let source = Source()
     /// The keys of `entries`.
     private var accessed = OrderedKeySet()
@@ -96,7 +96,7 @@ package struct TransactionContext: Sendable {
     private var savepoints = (current: 0, last: 0)
 
     package init(
-        _ values: TransactionInputs, listings: [KeySelection: [GrepvineKey]] = [:],
+        _ values: TransactionInputs, listings: [KeySelection: KeyListing] = [:],
         database: Int = 0,
         isReadOnly: Bool = false, _ context: AtomicCommand.Context
     ) {
@@ -390,7 +390,7 @@ package struct TransactionContext: Sendable {
 
     /// Returns the selected keys, taking the transaction's own writes and deletions into account.
     mutating func keys(_ selection: KeySelection) throws(CommandFailure) -> [GrepvineKey] {
-        guard let found = listings[selection] else {
+        guard let found = listings[selection]?.keys else {
             missing = .listing(selection)
             throw .missingInput
         }
@@ -403,6 +403,9 @@ package struct TransactionContext: Sendable {
         let remaining = found.filter { key in values[key].map { $0 != nil } ?? true }
         return remaining + added.subtracting(found).sorted()
     }
+
+    /// The first partition after the keys that were listed for a selection; nil if none is left.
+    func end(of selection: KeySelection) -> Partition? { listings[selection]?.end }
 
     /// Returns a key's name as clients see it, without the database prefix.
     func name(of key: GrepvineKey) -> [UInt8] {

@@ -4,10 +4,17 @@ import GrepvineDistCore
 /// being built for each call, so that a loop over all keys takes linear time.
 struct VisibleKeys: Sendable {
     struct ID: Hashable {
-        let selection: KeySelection
+        let pattern: [UInt8]
+        let database: Int
         let command: String
+
+        func selection(in window: KeySelection.Window?) -> KeySelection {
+            .matching(pattern, database: database, window)
+        }
     }
 
+    /// The part of the keyspace that was listed; nil for all of it.
+    let window: KeySelection.Window?
     private(set) var keys: [GrepvineKey]
     /// The number of the transaction's `toggledKeys` that have been applied.
     var updateCount: Int
@@ -15,10 +22,11 @@ struct VisibleKeys: Sendable {
     private var indexes: [GrepvineKey: Int]?
     /// The keys as they were when a scan began, and their indexes there in the order of SCAN.
     private var snapshot: [GrepvineKey] = []
-    private var order: ArraySlice<(hash: NameHashSortKey, index: Int)> = []
+    private var order: ArraySlice<(position: ScanPosition, index: Int)> = []
     private var hasNewKeys = true
 
-    init(_ keys: [GrepvineKey], updateCount: Int) {
+    init(_ keys: [GrepvineKey], in window: KeySelection.Window?, updateCount: Int) {
+        self.window = window
         self.keys = keys
         self.updateCount = updateCount
     }
@@ -38,21 +46,24 @@ struct VisibleKeys: Sendable {
     }
 
     /// Returns a page of SCAN and the next cursor. A scan omits keys that are added during it.
-    mutating func page(from start: NameHashSortKey, count: Int) -> ([GrepvineKey], NameHashSortKey?)
+    mutating func page(from start: ScanPosition, count: Int)
+        -> (keys: [GrepvineKey], next: ScanPosition?)
     {
         if hasNewKeys, start.number == 0 || snapshot.isEmpty {
-            let entries = keys.indices.map { (hash: NameHashSortKey(keys[$0].bytes), index: $0) }
-            order = ArraySlice(entries.sorted { $0.hash < $1.hash })
-            (snapshot, hasNewKeys) = (keys, false)
+            let entries = keys.indices.map { (position: ScanPosition(of: keys[$0]), index: $0) }
+            order = ArraySlice(entries.sorted { $0.position < $1.position })
+            snapshot = keys
+            hasNewKeys = false
         }
         while let first = order.first, !contains(snapshot[first.index]) { order.removeFirst() }
-        let low = order.indices.partitionPoint { order[$0].hash < start }
-        var (found, previous): ([GrepvineKey], NameHashSortKey) = ([], start)
-        for (hash, index) in order[low...] where contains(snapshot[index]) {
-            // Keys with the same hash must be on the same page.
-            if found.count >= count, hash != previous { return (found, hash) }
+        let low = order.indices.partitionPoint { order[$0].position < start }
+        var found: [GrepvineKey] = []
+        var previous = start
+        for (position, index) in order[low...] where contains(snapshot[index]) {
+            // Keys at the same position must be on the same page.
+            if found.count >= count, position != previous { return (found, position) }
             found.append(snapshot[index])
-            previous = hash
+            previous = position
         }
         return (found, nil)
     }

@@ -20,6 +20,9 @@ package struct WriteCoordinator: Sendable {
     /// written last, so that a write that all peers reject leaves no trace, and no read finds a
     /// version that is later replaced by a retry.
     private var deferredLocalIndex: Int?
+    /// Index in `owners` of the destination of a move whose joint phase began during the write. It
+    /// was in no quorum of the earlier epoch (rule M8).
+    private var newcomerIndex: Int?
     /// Whether any replica may hold the version (rule W4).
     private var mayHaveBeenApplied = false
     /// Whether the write was sent to a replica more than once, so that a rejection may not be
@@ -81,7 +84,16 @@ package struct WriteCoordinator: Sendable {
 
     /// Restarts an unfinished write with the owners of a new epoch (rule M1). The caller sends
     /// the write to all of them. Earlier replies no longer count, but may have stored the version.
-    package mutating func reroute(to next: [NodeID], rule: QuorumRule, local: LocalQuorum? = nil) {
+    ///
+    /// - Parameter destination: The owner to which the partition is moving, if there is one.
+    package mutating func reroute(
+        to next: [NodeID], rule: QuorumRule, local: LocalQuorum? = nil, destination: NodeID? = nil
+    ) {
+        let gainsDestination =
+            quorum.isUnchanged && self.rule == .majority && rule == .joint
+            && next.count == owners.count + 1
+            && Set(owners) == Set(next.filter { $0 != destination })
+        newcomerIndex = gainsDestination ? next.firstIndex { $0 == destination } : nil
         let deferred =
             next.count > 1 && local?.size != 1 ? deferredLocalIndex.map { owners[$0] } : nil
         let departed = owners.count { !next.contains($0) }
@@ -101,11 +113,13 @@ package struct WriteCoordinator: Sendable {
         guard !isFinished, owners.count > 1, level != .one, blockingVersion != nil else {
             return false
         }
+        let holders = replies.indices.filter { index in
+            index != deferredLocalIndex && replies[index] != .acceptedWhileRecovering
+                && !(replies[index]?.neverHeld ?? false)
+        }
         return isAbsentFromPeers
-            || replies.indices.count { index in
-                index != deferredLocalIndex && replies[index] != .acceptedWhileRecovering
-                    && !(replies[index]?.neverHeld ?? false)
-            } < quorum.pastSize
+            || quorum.wasNeverRead(
+                holders: holders.count, earlierHolders: holders.count { $0 != newcomerIndex })
     }
 
     /// Whether no replica on another node can hold this write's version, now or later. This node's
@@ -245,8 +259,19 @@ package struct WriteCoordinator: Sendable {
     /// `additional` more owners accept it. Level ALL counts them.
     private func overwrites(_ additional: Int = 0) -> Int {
         if kind == .committed { return replies.count { $0?.blockingVersion != nil } }
-        guard replies.count(where: { $0 == .accepted }) + additional >= majority else { return 0 }
+        let accepted = replies.count { $0 == .accepted } + additional
+        guard accepted >= majority || isChosenByOldOwners(additional) else { return 0 }
         return replies.count { $0?.hasHigherVersion == true }
+    }
+
+    /// Whether a write from before the joint phase has taken effect without a joint quorum, assuming
+    /// that `additional` more owners accept it (rule M8). A majority of the old owners intersects
+    /// every quorum so far, and no later one can miss the write if all others have a newer version.
+    private func isChosenByOldOwners(_ additional: Int = 0) -> Bool {
+        guard let newcomerIndex else { return false }
+        let accepted = replies.indices.count { $0 != newcomerIndex && replies[$0] == .accepted }
+        let covered = replies.count { $0 == .accepted || $0?.hasHigherVersion == true }
+        return accepted + additional >= quorum.adjacentSize && covered + additional >= owners.count
     }
 
     /// Whether the level is met without a majority of the owners.
@@ -370,7 +395,7 @@ package struct WriteCoordinator: Sendable {
     private var mayStillLose: Bool {
         needsQuorumRead
             || !haveAllPeersReplied
-                && (kind == .new && isUnacceptedSoFar
+                && (newcomerIndex != nil || kind == .new && isUnacceptedSoFar
                     || quorum.wasNeverRead(rejections: definiteRejections + pendingReplies))
     }
 
@@ -421,7 +446,12 @@ package struct WriteCoordinator: Sendable {
         }
         invariant(stored > 0, rule: "W1", "no owner has stored \(version)")
         guard level != .one, inZone * 2 <= local?.owners.count ?? 0 else { return }
-        rule.assertQuorum(accepted, of: owners.count, rule: "W1", "have accepted a write")
+        if newcomerIndex != nil, accepted + passed == owners.count {
+            QuorumRule.majority.assertQuorum(
+                accepted, of: owners.count - 1, rule: "M8", "have accepted a write before a move")
+        } else {
+            rule.assertQuorum(accepted, of: owners.count, rule: "W1", "have accepted a write")
+        }
         invariant(
             level != .all || accepted + passed == owners.count, rule: "W1",
             "\(version) is written at ALL after the replies \(replies)")

@@ -15,12 +15,21 @@ struct WriteQuorum: Sendable {
     var pastSize: Int { min(size, earlierSize) }
 
     /// The fewest holders that form a quorum before or after the next change.
-    private var adjacentSize: Int {
+    var adjacentSize: Int {
         GrepvineConsistency.quorum.required(of: rule.isJoint ? ownerCount - 1 : ownerCount)
     }
 
     /// Whether no read can have returned a version that this many owners never held.
     func wasNeverRead(rejections: Int) -> Bool { ownerCount - rejections < pastSize }
+
+    /// Whether no read can have returned a version that only these many owners may have held, of
+    /// which `earlierHolders` were owners in the earlier epochs.
+    func wasNeverRead(holders: Int, earlierHolders: Int) -> Bool {
+        holders < size && earlierHolders < earlierSize
+    }
+
+    /// Whether the write has known only the present owners.
+    var isUnchanged: Bool { earlierSize == .max }
 
     /// Whether no read has returned or will return a version that this many owners never held.
     func isNeverRead(rejections: Int) -> Bool {

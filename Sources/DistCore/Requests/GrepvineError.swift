@@ -55,6 +55,8 @@ public struct GrepvineError: Error, Hashable, Sendable {
         /// The client was shut down before the request completed. A call whose task is cancelled
         /// throws `CancellationError` instead.
         public static let cancelled = Code(rawValue: "cancelled")
+        /// The request may have been applied. No error has this code; see `protocolCode`.
+        package static let indeterminate = Code(rawValue: "indeterminate")
         /// The node does not know the grep stream, for example because it has ended.
         package static let unknownStream = Code(rawValue: "unknown-stream")
     }
@@ -147,6 +149,11 @@ extension GrepvineError {
         guard let stated = statedOutcome?.outcome, stated != .notApplied else { return .unknown }
         return stated
     }
+
+    /// The code that determines the prefix of a Redis error and the status of an HTTP response.
+    /// Clients decide from those alone whether to repeat a request, so an unknown outcome must not
+    /// share them with any failure that has changed nothing (rule W4).
+    package var protocolCode: Code { isDefinite ? code : .indeterminate }
 
     /// Returns a failure with the same cause and another outcome, for a caller that knows more
     /// about the request.

@@ -3,17 +3,54 @@ struct SerializedLayout {
     let format: Serializer
     /// The size of the cache library's header, or 0.
     let start: Int
+    /// The end of the payload, after which the library may have a trailer.
+    let end: Int
 
     init?(of bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= 3 else { return nil }
-        var start = unsafe Self.headerSize(of: bytes) ?? 0
-        if start > bytes.count - 2 { start = 0 }
-        let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[start...])
+        var range = unsafe Self.hybridCachePayload(of: bytes) ?? 0..<bytes.count
+        if let size = unsafe Self.headerSize(of: bytes), size <= bytes.count - 2 {
+            range = size..<bytes.count
+        }
+        let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[range])
         // One byte is too little to tell a header from text.
-        guard let format = unsafe Self.format(of: payload, allowsJSON: start > 1) else {
+        guard let format = unsafe Self.format(of: payload, allowsJSON: range.lowerBound > 1) else {
             return nil
         }
-        (self.format, self.start) = (format, start)
+        self.format = format
+        start = range.lowerBound
+        end = range.upperBound
+    }
+
+    /// Returns the position of the payload in an entry of .NET's HybridCache; nil for other values.
+    ///
+    /// An entry starts and ends with the bytes 3 and 1. Its header has ten more bytes, the flags, the
+    /// payload's size, the duration, the number of tags, the key and the tags. Numbers are varints,
+    /// and each string follows its length.
+    private static func hybridCachePayload(of bytes: UnsafeRawBufferPointer) -> Range<Int>? {
+        let end = bytes.count - 2
+        guard unsafe bytes[0] == 3 && bytes[1] == 1 && bytes[end] == 3 && bytes[end + 1] == 1 else {
+            return nil
+        }
+        var position = 12
+        func readNumber() -> UInt64? {
+            var number: UInt64 = 0
+            for shift in stride(from: 0, to: 64, by: 7) where position < end {
+                let byte = unsafe bytes[position]
+                position += 1
+                number |= UInt64(byte & 0x7f) << shift
+                if byte < 0x80 { return number }
+            }
+            return nil
+        }
+        guard readNumber() != nil, let size = readNumber(), readNumber() != nil,
+            let tagCount = readNumber()
+        else { return nil }
+        for _ in 0...tagCount {
+            guard let length = readNumber(), length <= end - position else { return nil }
+            position += Int(length)
+        }
+        return size >= 2 && size == end - position ? position..<end : nil
     }
 
     private static func headerSize(of bytes: UnsafeRawBufferPointer) -> Int? {

@@ -19,7 +19,7 @@
         throws(TranscodingError) -> Serializer
     {
         guard let layout = unsafe SerializedLayout(of: bytes) else { throw .malformed }
-        let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[layout.start...])
+        let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[layout.start..<layout.end])
         outputLimit = Self.baseOutputLimit + Self.maxExpansion * payload.count
         unsafe graph.reset(for: payload)
         switch layout.format {

@@ -776,7 +776,8 @@ extension Node {
         var flags = recovery.reportFlags(replica)
         if formation.wantsToJoin(context) { flags.insert(.wantsToJoin) }
         if isStopping { flags.insert(.isStopping) }
-        rebalancer.announce(RebalanceReport(flags, context, replica), context)
+        rebalancer.announce(
+            RebalanceReport(flags, context, replica), watermark: { watermark }, context)
         defer { access.changes.confirm(by: rebalancer.reports, context) }
         guard register.isIdle(context), let next = rebalancer.nextTopology(context) else { return }
         guard next.epoch != context.epoch + 1 else {

@@ -20,7 +20,8 @@ enum ErrorReply {
     /// match on.
     static func text(for failure: GrepvineError) -> String {
         let prefix =
-            switch failure.code {
+            switch failure.protocolCode {
+            case .indeterminate: "INDETERMINATE"
             case .unavailable, .timedOut, .stale, .notOwner: "NOREPLICAS"
             case .overloaded: "OOM"
             case .notReady: "CLUSTERDOWN"
@@ -35,7 +36,7 @@ enum ErrorReply {
     /// script can choose any prefix, so unknown prefixes share a code.
     static func code(ofPrefix prefix: String) -> String {
         switch prefix {
-        case "NOREPLICAS": GrepvineError.Code.unavailable.rawValue
+        case "NOREPLICAS", "INDETERMINATE": GrepvineError.Code.unavailable.rawValue
         case "OOM": GrepvineError.Code.overloaded.rawValue
         case "CLUSTERDOWN": GrepvineError.Code.notReady.rawValue
         case "NOAUTH", "WRONGPASS": GrepvineError.Code.unauthenticated.rawValue

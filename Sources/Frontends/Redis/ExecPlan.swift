@@ -52,9 +52,6 @@ struct ExecPlan {
     ) -> ArgumentVector? {
         switch (spec.definition.route, spec.execRole) {
         case (.select, _): return Transaction.selectedDatabase(command) == nil ? nil : command
-        case (_, .shardMessage):
-            let channel = Subscriptions.shardPrefix + command[1]
-            return ArgumentVector([Array("publish".utf8), channel], followedBy: command[2...])
         case (.script, _): return script(command, spec, node)
         case (_, .scriptLoad):
             // A later EVALSHA of the same block needs the script before the transaction runs.

@@ -18,7 +18,7 @@ enum InfoReport {
             ("server", server(node)), ("clients", clients(node)),
             ("memory", (scope == nil ? memory(node) : "") + memoryLimit(node)),
             ("persistence", persistence), ("cpu", cpu(node)),
-            ("stats", stats(node, commandStats)), ("replication", replication),
+            ("stats", stats(node, commandStats)), ("replication", replication(node)),
             ("cluster", cluster(node)), ("keyspace", keyspace(node, scope)),
             ("grepvine", grepvine(node) + (scope == nil ? load(node) : "")),
             ("commandstats", commands(node, commandStats)),
@@ -44,10 +44,11 @@ enum InfoReport {
 
     private static func server(_ node: Node) -> String {
         let uptime = max(0, (node.now.instant - node.started).wholeMilliseconds / 1000)
+        let mode = node.configuration.respMode == .cluster ? "cluster" : "standalone"
         return lines([
             "redis_version": ServerVersion.redisVersion, "server_name": "grepvine",
             "grepvine_version": ServerVersion.version,
-            "redis_mode": node.configuration.respMode == .cluster ? "cluster" : "standalone",
+            "redis_mode": mode, "server_mode": mode, "os": node.metrics.process.operatingSystem,
             "arch_bits": Int.bitWidth, "process_id": node.metrics.process.id,
             "run_id": node.id.redisID, "tcp_port": node.configuration.respPort,
             "server_time_usec": node.now.wall.milliseconds * 1000, "uptime_in_seconds": uptime,
@@ -106,11 +107,14 @@ enum InfoReport {
 
     /// Constant values for the replication fields, because no node is a Redis-style replica of
     /// another.
-    private static let replication = lines([
-        "role": "master", "connected_slaves": "0", "master_repl_offset": "0",
-        "repl_backlog_active": "0", "repl_backlog_size": "0",
-        "repl_backlog_first_byte_offset": "0", "repl_backlog_histlen": "0",
-    ])
+    private static func replication(_ node: Node) -> String {
+        lines([
+            "role": "master", "connected_slaves": "0", "master_failover_state": "no-failover",
+            "master_replid": node.id.redisID, "master_repl_offset": "0",
+            "repl_backlog_active": "0", "repl_backlog_size": "0",
+            "repl_backlog_first_byte_offset": "0", "repl_backlog_histlen": "0",
+        ])
+    }
 
     /// Formats a size like Redis's `*_human` fields, for example `1.50M`.
     private static func humanReadable(_ bytes: Int) -> String {

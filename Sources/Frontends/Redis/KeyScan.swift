@@ -78,7 +78,9 @@ struct KeyCollector {
     /// Returns true if another page must be requested after `page`.
     mutating func needsNextPage(after page: KeyspaceQueryResult) -> Bool {
         switch goal {
-        case .allKeys, .listing, .count, .randomKey(scansAll: true):
+        case .listing(let selection):
+            return page.cursor != 0 && !isFull && count <= selection.window?.minKeys ?? .max
+        case .allKeys, .count, .randomKey(scansAll: true):
             return page.cursor != 0 && !isFull
         case .randomKey:
             guard keys.isEmpty else { return false }
@@ -101,9 +103,11 @@ struct KeyCollector {
     var isFull: Bool { bytes > Self.maxBytes }
 
     mutating func add(_ page: KeyspaceQueryResult) {
+        var firstOfWindow: Partition?
+        if case .listing(let selection) = goal { firstOfWindow = selection.window?.first }
         for key in page.keys {
             guard let name = filter.name(of: key.bytes) else { continue }
-            count += 1
+            if firstOfWindow == nil || firstOfWindow != Partition(of: key) { count += 1 }
             guard goal != .count else { continue }
             keys.append(GrepvineKey(name))
             bytes += name.count + 16

@@ -901,7 +901,8 @@ extension RedisConnection {
                     node.context.perform(.reply(.failure(KeyCollector.replyTooLarge), request))
                     return true
                 }
-                transaction.listings[selection] = collector.keys
+                transaction.listings[selection] = KeyListing(
+                    collector.keys, before: page.nextPartition)
                 transactions[number] = transaction
                 node.run(transaction, request)
                 return true
@@ -927,7 +928,12 @@ extension RedisConnection {
 
     /// Lists keys on behalf of a transaction, which is rerun when the listing is complete.
     package func scanKeys(_ selection: KeySelection, for number: UInt64, node: Node) {
-        let collector = KeyCollector(KeyFilter(selection), goal: .listing(selection))
+        var filter = KeyFilter(selection)
+        if selection.window != nil {
+            let rule = CommandDefinition.rule(of: "scan")
+            filter.scope = transactions[number]?.permissions?.rights.scope(for: rule)
+        }
+        let collector = KeyCollector(filter, goal: .listing(selection))
         requestPage(for: collector, from: 0, RequestID(session: id, number: number), node)
     }
 
@@ -1011,7 +1017,11 @@ extension RedisConnection {
     ) {
         let size = channel.count + payload.count
         guard !deferred.hasTransactions else {
-            let command: ArgumentVector = [Array("publish".utf8), channel, payload]
+            let isShard = channel.starts(with: ShardChannel.prefix)
+            let name = isShard ? Array(channel.dropFirst(ShardChannel.prefix.count)) : channel
+            let command: ArgumentVector = [
+                Array((isShard ? "spublish" : "publish").utf8), name, payload,
+            ]
             return add(.transaction(Transaction(.command(command))), format, size: size)
         }
         add(.publish(channel: channel, payload: payload), format, size: size)
@@ -1238,7 +1248,7 @@ extension RedisConnection {
         _ message: PublishedMessage, _ payloads: SharedPayloads, output: inout IOBuffer
     ) {
         guard gate.mayReceive(message), hasRoomForPush(output) else { return }
-        let prefix = Subscriptions.shardPrefix
+        let prefix = ShardChannel.prefix
         let isShardChannel = message.channel.starts(with: prefix)
         func appendHeader(to buffer: inout IOBuffer) {
             buffer.appendPushHeader(message.pattern == nil ? 3 : 4, state.version)

@@ -22,6 +22,8 @@ package struct MemberMetadata: Hashable, Sendable {
     package var viewDigest: UInt64 = 0
     /// A hash of the configured seeds, in any order; 0 without seeds.
     package var seedDigest: UInt64 = 0
+    /// Whether a configured seed leads to another cluster.
+    package var hasForeignSeed = false
     /// The larger half of the node's deployment, if the node has met one itself.
     package var rival: RivalCluster?
     /// Whether the node has no data directory, and whether its policy may evict any key.
@@ -53,7 +55,8 @@ package struct MemberMetadata: Hashable, Sendable {
         writer.write(
             fields: respPort, httpPort, weight, recovering, minProtocolVersion, maxProtocolVersion,
             topologyEpoch, topologyDigest, viewDigest, seedDigest, clusterID)
-        writer.write(UInt8((isDiskless ? 1 : 0) | (evictsAnyKey ? 2 : 0) | (rival == nil ? 0 : 4)))
+        let flags = [isDiskless, evictsAnyKey, rival != nil, hasForeignSeed]
+        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let rival { writer.write(fields: rival.id, rival.size, rival.isDisposable) }
         writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(text: host.truncated(toBytes: GossipLimit.maxLabelLength))
@@ -69,7 +72,7 @@ package struct MemberMetadata: Hashable, Sendable {
             let minimum = reader.readUInt16(), let maximum = reader.readUInt16(),
             let epoch = reader.readUInt64(), let digest = reader.readUInt64(),
             let view = reader.readUInt64(), let seeds = reader.readUInt64(),
-            let cluster = reader.readNodeID(), let flags = reader.readUInt8(), flags <= 7
+            let cluster = reader.readNodeID(), let flags = reader.readUInt8(), flags <= 15
         else { return nil }
         if flags & 4 != 0 {
             guard let id = reader.readNodeID(), let size = reader.readUInt16(),
@@ -91,6 +94,7 @@ package struct MemberMetadata: Hashable, Sendable {
         (clusterID, isDiskless, evictsAnyKey) = (cluster, flags & 1 != 0, flags & 2 != 0)
         (self.zone, self.host) = (zone, host)
         seedDigest = seeds
+        hasForeignSeed = flags & 8 != 0
         self.extra = Array(extra)
     }
 }

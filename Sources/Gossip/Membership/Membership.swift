@@ -1659,7 +1659,7 @@ extension Membership {
 
     /// The nodes of other clusters that this node has heard from recently.
     package var strangers: [Stranger] {
-        let known = strangerTable.entries.filter { $0.theirs.size > 0 }
+        let known = strangerTable.entries.filter { $0.theirs.size > 0 && $0.clusterID != clusterID }
         guard !known.isEmpty else { return [] }
         let own = ownSummary
         return known.map { entry in
@@ -1668,6 +1668,21 @@ extension Membership {
             stranger.seed = seed(leadingTo: entry.id, in: entry.clusterID)
             return stranger
         }
+    }
+
+    /// Whether a configured seed leads to another cluster.
+    package var hasForeignSeed: Bool {
+        configuredSeeds.contains { seed in
+            guard case .stranger(_, let cluster)? = seed.responder else { return false }
+            return cluster != NodeID.none && cluster != clusterID
+        }
+    }
+
+    /// Sends a summary to a member that has restarted and has no cluster, before it forms another.
+    package mutating func introduceCluster(to member: NodeID) {
+        guard clusterID != NodeID.none, !hasLeft, let peer = table[member] else { return }
+        let summary = addressed(ownSummary, to: member, in: NodeID.none)
+        sendSummary(.summary(nonce: nil, summary), to: peer.address, limit: summarySize)
     }
 
     /// The number of live nodes that have the topology of this node's cluster.
@@ -1725,6 +1740,7 @@ extension Membership {
     private mutating func handleSummary(
         of stranger: Stranger, nonce: UInt64?, _ origin: PacketOrigin, now: Instant
     ) {
+        var stranger = stranger
         if let nonce {
             guard let request = pulls.take(nonce) else { return }
             switch request.target {
@@ -1732,6 +1748,7 @@ extension Membership {
                 seeds.markReplied(seed, by: stranger, delay: configuration.probeInterval)
             case .deadMember(let member):
                 guard keepProbing(member, answeredBy: stranger, now: now) else { return }
+                stranger.succeedsMember = table[member]?.name == stranger.theirs.name
             case .liveMember: return
             }
         }
@@ -1742,7 +1759,8 @@ extension Membership {
     }
 
     /// Schedules the next probe of a dead member at whose address a stranger has answered. Returns
-    /// false if that is of no concern: the topology has no such member, and the cluster is no fork.
+    /// false if that is of no concern: the topology has no such member, the cluster is no fork, and
+    /// the stranger is not that member in a cluster to which a seed leads.
     private mutating func keepProbing(_ member: NodeID, answeredBy stranger: Stranger, now: Instant)
         -> Bool
     {
@@ -1750,13 +1768,16 @@ extension Membership {
             return false
         }
         let delay = configuration.probeInterval
-        if table.peers[index].isPinned || stranger.clusterID.high == clusterID.high {
+        let isNamesake = table.peers[index].name == stranger.theirs.name
+        if table.peers[index].isPinned || stranger.clusterID.high == clusterID.high
+            || isNamesake && !seedNodes(in: stranger.clusterID).isEmpty
+        {
             table.update(index) { $0.retry = RetrySchedule(next: now + delay, delay: delay) }
             return true
         }
-        // A node without a cluster may yet turn out to be the member. Any other has taken its
-        // address for good.
-        if stranger.clusterID != NodeID.none {
+        // A namesake, or a node without a cluster, may yet turn out to be the member. Any other has
+        // taken its address for good.
+        if stranger.clusterID != NodeID.none, !isNamesake {
             table.update(index) { $0.retry = RetrySchedule(next: .distantFuture, delay: delay) }
         }
         return false
@@ -1765,11 +1786,16 @@ extension Membership {
     private mutating func sendSummary(nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID) {
         guard origin.size >= summarySize else { return }
         let summary = addressed(ownSummary, to: origin.id, in: cluster)
-        let message = GossipMessage.summary(nonce: nonce, summary)
+        sendSummary(.summary(nonce: nonce, summary), to: origin.address, limit: origin.size)
+    }
+
+    private mutating func sendSummary(
+        _ message: GossipMessage, to address: GrepvineAddress, limit: Int
+    ) {
         let datagram = envelope.wrap(body(message, paddedTo: summarySize))
         invariant(
             datagram.count == summarySize, rule: "S6", "a summary has \(datagram.count) bytes")
-        emit(datagram, message, to: origin.address, limit: origin.size)
+        emit(datagram, message, to: address, limit: limit)
     }
 
     private var configuredSeeds: [SeedList.Seed] {
@@ -1783,19 +1809,24 @@ extension Membership {
         summary.size = UInt16(clamping: formed.count)
         summary.epoch = formed.map(\.topologyEpoch).max() ?? 0
         summary.isDisposable = formed.allSatisfy { $0.isDiskless && $0.evictsAnyKey }
-        // A node that another deployment has lost to this cluster must not speak for it.
+        // A node that another deployment has lost to this cluster must not speak for it. Its seeds
+        // differ from those of the members, or lead elsewhere although their text is equal.
         let members = table.peers.filter { $0.isPinned || $0.hasTopology }
         let digest = metadata.seedDigest
-        let agreeing = members.count { $0.versionedMetadata.metadata.seedDigest == digest }
+        let leadsElsewhere = hasForeignSeed
+        let agreeing = members.count { member in
+            let other = member.versionedMetadata.metadata
+            return member.id == id
+                || other.seedDigest == digest && other.hasForeignSeed == leadsElsewhere
+        }
         if members.isEmpty || agreeing * 2 > members.count { summary.seedDigest = digest }
         var ownSeeds = Set(configuredSeeds.compactMap(liveMember))
         if seeds.entries(for: localMember.address).contains(where: { !addedSeeds.contains($0) }) {
             ownSeeds.insert(id)
         }
         summary.ownSeeds = UInt16(clamping: ownSeeds.count)
-        summary.isOwnSeed =
-            !hasMoved && unreachableSeeds.allSatisfy(addedSeeds.contains)
-            && configuredSeeds.allSatisfy { $0.responder == nil || $0.responder == .member(id) }
+        summary.isSelfSeeded =
+            !hasMoved && !leadsElsewhere && unreachableSeeds.allSatisfy(addedSeeds.contains)
         return summary
     }
 
@@ -1803,16 +1834,29 @@ extension Membership {
         -> ClusterSummary
     {
         var summary = own
-        var seedsInCluster: Set<NodeID> = []
-        for case .stranger(let node, clusterID: cluster)? in configuredSeeds.map(\.responder) {
-            seedsInCluster.insert(node)
-        }
+        let seedsInCluster = seedNodes(in: cluster)
         summary.seedsInReceiversCluster = UInt16(clamping: seedsInCluster.count)
-        let name = strangerTable.name(of: receiver, in: cluster)
-        let namesakes = table.peers.filter { $0.id != id && ($0.id == receiver || $0.name == name) }
-        summary.isReceiverFormerSeed = seedsInCluster.contains(receiver) && !namesakes.isEmpty
-        summary.isReceiverMember = namesakes.contains(where: \.isPinned)
+        func namesakes(of node: NodeID) -> [MemberRecord] {
+            let name = strangerTable.name(of: node, in: cluster)
+            return table.peers.filter { $0.id != id && ($0.id == node || $0.name == name) }
+        }
+        let formerSeeds = seedsInCluster.filter { !namesakes(of: $0).isEmpty }
+        let successors = strangerTable.entries.filter {
+            $0.clusterID == cluster && $0.succeedsMember
+        }
+        summary.formerMembers = UInt16(clamping: formerSeeds.union(successors.map(\.id)).count)
+        summary.isReceiverFormerSeed = formerSeeds.contains(receiver)
+        summary.isReceiverMember = namesakes(of: receiver).contains(where: \.isPinned)
         return summary
+    }
+
+    /// The nodes of another cluster to which the configured seeds lead.
+    private func seedNodes(in cluster: NodeID) -> Set<NodeID> {
+        var nodes: Set<NodeID> = []
+        for case .stranger(let node, clusterID: cluster)? in configuredSeeds.map(\.responder) {
+            nodes.insert(node)
+        }
+        return nodes
     }
 
     private func seed(leadingTo node: NodeID, in cluster: NodeID) -> GrepvineAddress? {

@@ -13,6 +13,8 @@ package struct Stranger: Hashable, Sendable {
     package var ours: ClusterSummary
     /// The configured seed that leads to it, if there is one.
     package var seed: GrepvineAddress?
+    /// Whether it has answered the probe of a dead member that had its name.
+    var succeedsMember = false
 
     /// Whether both sides have one seed list. Equal text is not enough, because a host name can
     /// mean different machines, so the lists must also lead to as many nodes in each cluster.
@@ -26,11 +28,14 @@ package struct Stranger: Hashable, Sendable {
         ours.seedDigest != 0 && ours.seedDigest == theirs.seedDigest
     }
 
-    /// Whether one side is the seed node of the other, which has restarted without its state and
-    /// so has formed a cluster of its own.
+    /// Whether one side consists of seed nodes of the other, which have restarted without their
+    /// state and so have formed a cluster of their own.
     package var isRestartedSeed: Bool {
-        ours.isReceiverFormerSeed && theirs.isOwnSeed
-            || theirs.isReceiverFormerSeed && ours.isOwnSeed
+        Self.isRestartedSeed(theirs, of: ours) || Self.isRestartedSeed(ours, of: theirs)
+    }
+
+    private static func isRestartedSeed(_ seed: ClusterSummary, of other: ClusterSummary) -> Bool {
+        seed.isSelfSeeded && other.isReceiverFormerSeed && other.formerMembers > seed.size / 2
     }
 }
 
@@ -47,12 +52,17 @@ struct StrangerTable: Sendable {
 
     /// Adds a stranger in place of earlier entries of its own or at its address.
     mutating func record(_ stranger: Stranger) {
-        entries.removeAll {
-            $0.id == stranger.id
-                && ($0.clusterID == stranger.clusterID || $0.address == stranger.address)
+        func isEarlierEntry(_ entry: Stranger) -> Bool {
+            entry.id == stranger.id
+                && (entry.clusterID == stranger.clusterID || entry.address == stranger.address)
         }
+        var latest = stranger
+        if entries.contains(where: { isEarlierEntry($0) && $0.succeedsMember }) {
+            latest.succeedsMember = true
+        }
+        entries.removeAll(where: isEarlierEntry)
         if entries.count == Self.capacity { entries.removeFirst() }
-        entries.append(stranger)
+        entries.append(latest)
     }
 
     mutating func remove(heardBefore time: Instant) {

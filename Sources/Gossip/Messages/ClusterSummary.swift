@@ -5,7 +5,8 @@ package import GrepvineDistCore
 package struct ClusterSummary: Hashable, Sendable, WireStruct {
     package static let layout = WireLayout(
         Self.init, \.name, \.size, \.epoch, \.isDisposable, \.seedDigest, \.ownSeeds,
-        \.seedsInReceiversCluster, \.isOwnSeed, \.isReceiverFormerSeed, \.isReceiverMember)
+        \.seedsInReceiversCluster, \.formerMembers, \.isSelfSeeded, \.isReceiverFormerSeed,
+        \.isReceiverMember)
 
     /// The name of the sender.
     package var name: String
@@ -14,14 +15,18 @@ package struct ClusterSummary: Hashable, Sendable, WireStruct {
     package var epoch: UInt64 = 0
     /// Whether none of those nodes has a data directory, and all may evict any key.
     package var isDisposable = false
-    /// The sender's `MemberMetadata.seedDigest` if most members share it, and otherwise 0.
+    /// The sender's `MemberMetadata.seedDigest` if it speaks for most members, and otherwise 0.
     package var seedDigest: UInt64 = 0
     /// The number of nodes to which the sender's seeds lead in its own cluster, including itself,
     /// and in the receiver's cluster.
-    var ownSeeds: UInt16 = 0
+    package var ownSeeds: UInt16 = 0
     package var seedsInReceiversCluster: UInt16 = 0
-    /// Whether the sender has no seed but itself, and still has the address at which it joined.
-    var isOwnSeed = false
+    /// The number of nodes in the receiver's cluster that have the name and the address of a
+    /// present or former member of the sender's.
+    var formerMembers: UInt16 = 0
+    /// Whether all seeds of the sender lead to its own cluster, and it still has the address at
+    /// which it joined.
+    var isSelfSeeded = false
     /// Whether a seed of the sender leads to the receiver, which has the name of a present or
     /// former member.
     var isReceiverFormerSeed = false

@@ -298,9 +298,12 @@ extension KeyspaceQueryCoordinator {
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         let scan = KeyPage.Request(
-            limit: LocalKeyPage.maxKeys, prefixes: prefixes, isAtQuorum: true,
+            limit: min(selection.window?.minKeys ?? .max, LocalKeyPage.maxKeys), prefixes: prefixes,
+            isAtQuorum: true,
             coversAllMasters: selection.pattern == nil)
-        guard let page = page(of: scan, from: cursor, request, context, replica) else { return }
+        let first = Int(selection.window?.first.number ?? 0)
+        guard let page = page(of: scan, from: cursor, first: first, request, context, replica)
+        else { return }
         listAtQuorum(page, request, until: context.operationDeadline, context, replica)
     }
 
@@ -316,11 +319,14 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Returns the empty page at a client's cursor. Replies and returns nil if there is none.
+    ///
+    /// - Parameter first: The number of the partition at which the cursor 0 begins.
     private func page(
-        of scan: KeyPage.Request, from number: UInt64, _ request: RequestID, _ context: NodeContext,
+        of scan: KeyPage.Request, from number: UInt64, first: Int = 0, _ request: RequestID,
+        _ context: NodeContext,
         _ replica: LocalReplica
     ) -> KeyPage? {
-        let start = number == 0 ? cursor(from: 0, scan, context, replica) : ScanCursor(number)
+        let start = number == 0 ? cursor(from: first, scan, context, replica) : ScanCursor(number)
         guard let start else {
             if number == 0 {
                 context.perform(.keys(KeyspaceQueryResult(), request))

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineReplication
 
 /// A SCAN cursor. Its value is below 2⁵³ because some clients store numbers as doubles.
@@ -59,4 +59,7 @@ struct ScanCursor: Hashable {
 extension KeyspaceQueryResult {
     /// Whether the cursor of a reply to a client points into the middle of a partition.
     package var endsWithinPartition: Bool { ScanCursor(cursor)?.position ?? 0 != 0 }
+
+    /// The partition with which the next page begins; nil after the last page.
+    package var nextPartition: Partition? { cursor == 0 ? nil : ScanCursor(cursor)?.partition }
 }

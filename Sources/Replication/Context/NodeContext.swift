@@ -77,7 +77,7 @@ package final class NodeContext {
     package let hotKeys: HotKeySketch
     /// Rate limits for warnings that clients or peers can cause repeatedly.
     private var warnings = LogLimiter<String>()
-    private var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))
+    var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))
     package let spans = SpanRecorder()
     package let sampler = TraceSampler()
     /// The span to which new frames and log lines belong; nil between events. See `enter`.

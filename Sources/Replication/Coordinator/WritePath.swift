@@ -475,7 +475,8 @@ extension WritePath {
         let owners = context.topology?.owners(of: write.partition) ?? []
         let local = context.localQuorum(of: write.partition, at: write.coordinator.level)
         write.coordinator.reroute(
-            to: owners, rule: context.quorumRule(of: write.partition), local: local)
+            to: owners, rule: context.quorumRule(of: write.partition), local: local,
+            destination: context.topology?.move(of: write.partition)?.destination)
         (write.startedAt, write.isResendScheduled, write.isReadingOutcome) = (nil, false, false)
         context.metrics.rebalance.reroutedRequests += 1
         let attempt = context.nextID()

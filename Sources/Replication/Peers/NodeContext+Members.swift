@@ -184,12 +184,7 @@ extension NodeContext {
         _ hello: HandshakeHello, from address: String, isPersistent: Bool
     ) -> Result<HandshakeWelcome, GrepvineError> {
         if let rejection = rejection(of: hello) {
-            log(
-                rejection.code == .notReady ? .debug : .warning, "handshake-rejected",
-                [
-                    "caller": .text(hello.name), "address": .text(address),
-                    "reason": .text(rejection.message),
-                ])
+            logRejection(rejection, of: hello, from: address)
             return .failure(rejection)
         }
         if let peer = hello.node { peerConnected(by: peer, hello.bootEpoch) }
@@ -228,6 +223,25 @@ extension NodeContext {
         hello.role == .node
             ? ProtocolVersion.usable(among: gossip.commonProtocol)
             : ProtocolVersion.supported
+    }
+
+    private func logRejection(
+        _ rejection: GrepvineError, of hello: HandshakeHello, from address: String
+    ) {
+        let event = "handshake-rejected"
+        let isExpected = rejection.code == .notReady
+        // A node of another cluster calls a reused address again every second.
+        if !isExpected, let peer = hello.node,
+            peerWarnings.admit(PeerWarningKey(peer: peer, name: event), now: now.instant) == nil
+        {
+            return
+        }
+        log(
+            isExpected ? .debug : .warning, event,
+            [
+                "caller": .text(hello.name), "address": .text(address),
+                "reason": .text(rejection.message),
+            ])
     }
 
     private func rejection(of hello: HandshakeHello) -> GrepvineError? {
@@ -269,8 +283,10 @@ extension NodeContext {
     }
 
     package func handshakeRejected(by peer: NodeID, _ failure: GrepvineError) {
-        // Every node that starts without its state needs a moment to find its cluster.
-        guard failure.code != .notReady else { return }
+        // A member that has started without its state has yet to find its cluster.
+        guard failure.code != .notReady else {
+            return updateGossip { gossip, _ in gossip.introduceCluster(to: peer) }
+        }
         warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }
 }

@@ -129,15 +129,18 @@ package struct ClusterFormation {
     /// there, or the cluster must have its name as a member. If all seed nodes have restarted,
     /// their seeds lead only to each other, and they recognise their cluster by its seeds.
     private static func bestCluster(among strangers: [Stranger]) -> Stranger? {
-        func preference(_ stranger: Stranger) -> (Int, Int, UInt16, Int, UInt16, NodeID) {
-            (
-                stranger.hasEqualSeedDigest ? 1 : 0, stranger.seed == nil ? 0 : 1,
-                stranger.ours.seedsInReceiversCluster, stranger.theirs.isReceiverMember ? 1 : 0,
-                stranger.theirs.size, stranger.clusterID
-            )
+        func preference(_ stranger: Stranger) -> [Int] {
+            let seeds = Int(stranger.ours.seedsInReceiversCluster)
+            return [
+                stranger.hasEqualSeedDigest ? 1 : 0, stranger.seed == nil ? 0 : 1, seeds,
+                // An outdated record leads to one node of a cluster whose own seeds lead to many.
+                seeds - Int(stranger.theirs.ownSeeds), stranger.theirs.isReceiverMember ? 1 : 0,
+                Int(stranger.theirs.size),
+            ]
         }
         return strangers.filter { $0.seed != nil || $0.theirs.isReceiverMember || $0.hasSameSeeds }
-            .max { preference($0) < preference($1) }
+            .sorted { $0.clusterID > $1.clusterID }
+            .max { preference($0).lexicographicallyPrecedes(preference($1)) }
     }
 
     /// How long to wait for the other seeds, because the first answer may be from a stranger at a

@@ -35,7 +35,9 @@ struct ReceiverCounts {
 
     /// Adds the result of one query. Returns true once the round is complete.
     mutating func add(_ counts: [[UInt8]: Int], for query: SubscribersQuery) -> Bool {
-        for channel in polled {
+        // No pattern matches a shard channel.
+        for channel in polled where query != .patterns || !channel.starts(with: ShardChannel.prefix)
+        {
             byChannel[channel, default: 0] +=
                 query == .patterns
                 ? counts.filter { RedisGlob.matches($0.key[...], channel[...]) }.values.reduce(0, +)

@@ -434,6 +434,7 @@ extension GrepvineServer {
     private func updateProcessMetrics() {
         var metrics = ProcessMetrics()
         metrics.id = getpid()
+        metrics.operatingSystem = operatingSystem
         metrics.clientLimit = clientLimit
         metrics.requestsPerSecond = node.context.metrics.requests &- previousRequestCount
         previousRequestCount = node.context.metrics.requests
@@ -597,3 +598,16 @@ extension GrepvineServer {
 
     private static let loginTimeout = Duration.seconds(10)
 }
+
+/// The value of `ProcessMetrics.operatingSystem`.
+private let operatingSystem: String = {
+    func text<Field>(_ field: Field) -> String {
+        // The bytes are copied before the closure returns.
+        unsafe withUnsafeBytes(of: field) {
+            unsafe String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
+        }
+    }
+    var names = utsname()
+    precondition(unsafe uname(&names) == 0, "uname fails only for an invalid pointer")
+    return "\(text(names.sysname)) \(text(names.release)) \(text(names.machine))"
+}()

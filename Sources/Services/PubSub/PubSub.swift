@@ -561,7 +561,7 @@ package struct PendingSubscribersQuery {
 
     /// The channel name as a reply, without the internal shard prefix.
     private static func reply(_ channel: [UInt8]) -> CommandReply {
-        let prefix = Subscriptions.shardPrefix
+        let prefix = ShardChannel.prefix
         return .bytes(
             channel.starts(with: prefix) ? Array(channel.dropFirst(prefix.count)) : channel)
     }

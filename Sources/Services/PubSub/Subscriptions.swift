@@ -12,9 +12,6 @@ package struct Subscriptions {
         case shard
     }
 
-    /// Internal prefix that distinguishes shard channels from ordinary channels, on all nodes.
-    package static let shardPrefix = Array("\0shard:".utf8)
-
     package static let maxPerClient = 10_000
     /// Maximum total size in bytes of the names that one client subscribes to or asks about.
     package static let maxNameBytes = 4 << 20
@@ -83,7 +80,7 @@ package struct Subscriptions {
         }
         switch kind {
         case .channel: channels[name, default: []].insert(client)
-        case .shard: channels[Self.shardPrefix + name, default: []].insert(client)
+        case .shard: channels[ShardChannel.prefix + name, default: []].insert(client)
         case .pattern:
             patterns[name, default: []].insert(client)
             globs[name] = RedisGlob.simplified(name)
@@ -100,7 +97,7 @@ package struct Subscriptions {
         if count(of: client) == 0 { (clients[client], nameBytes[client]) = (nil, nil) }
         switch kind {
         case .channel: Self.remove(client, from: &channels, name)
-        case .shard: Self.remove(client, from: &channels, Self.shardPrefix + name)
+        case .shard: Self.remove(client, from: &channels, ShardChannel.prefix + name)
         case .pattern:
             Self.remove(client, from: &patterns, name)
             if patterns[name] == nil { globs[name] = nil }
@@ -125,7 +122,7 @@ package struct Subscriptions {
     func subscribers(to channel: [UInt8]) -> [(client: UInt64, pattern: [UInt8]?)] {
         var found: [(client: UInt64, pattern: [UInt8]?)] =
             (channels[channel] ?? []).sorted().map { ($0, nil) }
-        guard !channel.starts(with: Self.shardPrefix) else { return found }
+        guard !channel.starts(with: ShardChannel.prefix) else { return found }
         let matching = globs.compactMap { RedisGlob.matches($1[...], channel[...]) ? $0 : nil }
         for pattern in matching.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             found += patterns[pattern]!.sorted().map { ($0, pattern) }
@@ -154,8 +151,8 @@ package struct Subscriptions {
             Dictionary(names.map { ($0, channels[$0]?.count ?? 0) }) { first, _ in first }
         case .matching(let pattern):
             channels.filter { [glob = pattern.map(RedisGlob.simplified)] name, _ in
-                let wantsShardChannels = pattern?.starts(with: Self.shardPrefix) == true
-                return name.starts(with: Self.shardPrefix) == wantsShardChannels
+                let wantsShardChannels = pattern?.starts(with: ShardChannel.prefix) == true
+                return name.starts(with: ShardChannel.prefix) == wantsShardChannels
                     && glob.map { RedisGlob.matches($0[...], name[...]) } ?? true
             }.mapValues(\.count)
         case .patterns: patterns.mapValues(\.count)

@@ -180,6 +180,16 @@ extension ClusterView {
         return step
     }
 
+    /// Whether the reachable members have no write in flight from before the catch-ups of the moves
+    /// that a step finishes.
+    func areWritesDrained(before step: RebalanceStep) -> Bool {
+        let receivers = Set(step.finished.flatMap(topology.receivers))
+        guard let latest = receivers.compactMap({ reports[$0]?.caughtUpAt }).max() else {
+            return true
+        }
+        return reachable.allSatisfy { reports[$0].map { $0.drainedTo >= latest } ?? false }
+    }
+
     /// The partitions that a node has copied, and those whose next move may need no copy.
     private var candidatesForJointPhase: PartitionSet {
         let targetWidth = topology.targetOwners(of: Partition(number: 0)).count

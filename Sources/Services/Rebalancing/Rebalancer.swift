@@ -72,6 +72,8 @@ package struct Rebalancer {
     private var leftAt: Instant?
     /// The report that the peers got last, and when it was sent.
     private var sent = (report: RebalanceReport(), at: Instant.start)
+    /// Since when the step from an epoch has waited for the writes in flight.
+    private var drainWait: (epoch: UInt64, since: Instant)?
     /// When `announce` last ran, and when it is due ahead of the periodic work.
     private var lastWake = Instant.start
     package private(set) var nextStep = Instant.distantFuture
@@ -101,9 +103,18 @@ package struct Rebalancer {
     }
 
     /// Records this node's report, and sends it to the peers if they need it.
-    package mutating func announce(_ report: RebalanceReport, _ context: NodeContext) {
+    ///
+    /// - Parameter watermark: Returns the timestamp up to which this node has no write in flight.
+    package mutating func announce(
+        _ own: RebalanceReport, watermark: () -> HybridTimestamp, _ context: NodeContext
+    ) {
         let now = context.now.instant
-        (lastWake, nextStep, reports[context.id]) = (now, .distantFuture, report)
+        lastWake = now
+        nextStep = .distantFuture
+        var report = own
+        reports[context.id] = own
+        report.drainedTo = drainedTo(watermark, context)
+        reports[context.id] = report
         var unchanged = sent.report
         // Sizes change with every write, and matter only roughly.
         func isNear(_ old: Int, _ new: Int) -> Bool { abs(old - new) <= max(1 << 18, old / 64) }
@@ -126,6 +137,19 @@ package struct Rebalancer {
         for peer in context.peers.all where peer.isConnected {
             _ = context.send(report, 0, to: peer.id)
         }
+    }
+
+    /// Returns this node's `RebalanceReport.drainedTo`, and looks again soon if a move waits for it.
+    private mutating func drainedTo(_ watermark: () -> HybridTimestamp, _ context: NodeContext)
+        -> HybridTimestamp
+    {
+        let reported = sent.report.drainedTo
+        guard context.topology?.plan != nil, let latest = reports.values.map(\.caughtUpAt).max(),
+            latest > reported, context.clock.observe(latest, at: context.now.wall)
+        else { return reported }
+        guard watermark() < latest else { return latest }
+        scheduleWake(context)
+        return reported
     }
 
     /// Sends the latest report to a peer, which may have restarted since it announced its stop.
@@ -329,7 +353,21 @@ package struct Rebalancer {
         guard !view.expectsLargerStep || age >= Self.maxBatchDelay else { return nil }
         let overdue = adoptions.last { now - $0.at > context.timeouts.operation * 4 }
         let step = view.nextStep(overdueEpoch: overdue?.epoch ?? 0)
-        return step.isEmpty ? nil : step.applied(to: topology)
+        guard !step.isEmpty, !awaitsWrites(before: step, in: view, context) else { return nil }
+        return step.applied(to: topology)
+    }
+
+    /// Whether a step waits for writes whose outcome only the departing owners can tell (rule M8).
+    /// The wait is bounded, because a move is safe without it.
+    private mutating func awaitsWrites(
+        before step: RebalanceStep, in view: ClusterView, _ context: NodeContext
+    ) -> Bool {
+        guard !view.areWritesDrained(before: step) else { return false }
+        let now = context.now.instant
+        let since = drainWait?.epoch == view.topology.epoch ? drainWait?.since ?? now : now
+        drainWait = (view.topology.epoch, since)
+        // A write is sent again after each retry interval, for example to a replica that was behind.
+        return now < since + context.timeouts.retry * 4
     }
 }
 

@@ -67,11 +67,13 @@ package struct SplitBrainResolver {
         return larger.filter { $0.clusterID == largest && confirmedAt <= $0.heardAt }
     }
 
-    /// Tells the other members, whose seeds may not lead to the larger half.
+    /// Tells the other members where this node's seeds lead, and of the larger half, to which
+    /// theirs may not lead.
     private func announce(_ rival: RivalCluster?, _ context: NodeContext) {
-        guard rival != context.gossip.metadata.rival else { return }
         var metadata = context.gossip.metadata
         metadata.rival = rival
+        metadata.hasForeignSeed = context.gossip.hasForeignSeed
+        guard metadata != context.gossip.metadata else { return }
         context.updateGossip { $0.update(metadata: metadata, now: $1) }
     }
 

@@ -242,7 +242,8 @@ struct FastPathTests {
         #expect(cluster.value(of: "k", at: 0) == nil, "the coordinator applies the write last (W2)")
         cluster.advance(.seconds(6))
         let reply = cluster.client.proceed()
-        #expect(reply.hasPrefix("-NOREPLICAS QUORUM needs 2 of 3 replicas, 0 replied"), "\(reply)")
+        #expect(
+            reply.hasPrefix("-INDETERMINATE QUORUM needs 2 of 3 replicas, 0 replied"), "\(reply)")
     }
 
     @Test("a read returns a newer value that the coordinator missed (R2)")

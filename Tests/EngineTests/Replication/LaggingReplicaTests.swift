@@ -69,7 +69,7 @@ struct LaggingReplicaTests {
         cluster.isolated = [1, 2]
         #expect(cluster.call([["SET", "k", "v"]]).reply == "")
         cluster.advance(.seconds(6))
-        #expect(cluster.client.proceed().hasPrefix("-NOREPLICAS"))
+        #expect(cluster.client.proceed().hasPrefix("-INDETERMINATE"))
         let work = cluster.nodes[0].node.pendingWork
         #expect(work.hints == 0 && cluster.value(of: "k", at: 0) == nil)
     }

@@ -27,8 +27,8 @@ struct HTTPBodyTests {
         }
 
         func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
-            if call.parameter("late") != nil {
-                throw HTTPProblem(GrepvineError.notApplied(.timedOut, "late"))
+            if let outcome = call.parameter("late") {
+                throw HTTPProblem(GrepvineError(.timedOut, "late", isDefinite: outcome.isEmpty))
             }
             call.respond(200, body: call.body + streamed, &output)
         }
@@ -151,11 +151,13 @@ struct HTTPBodyTests {
         #expect(reply.hasPrefix("HTTP/1.1 413 ") && !reply.contains("retry-after"))
     }
 
-    @Test("a timeout is 504 for a read and 503 for a write")
+    @Test("a timeout is 503 only for a write that has changed nothing (W4)")
     func timeouts() {
         #expect(Self.client().get("/e?late").status == 504)
         let write = Self.client().post("/e?late", "")
         #expect(write.status == 503 && write.head.contains("retry-after: 1"))
+        let unknown = Self.client().post("/e?late=unknown", "")
+        #expect(unknown.status == 504 && !unknown.head.contains("retry-after"))
     }
 
     @Test("back-pressure does not count as waiting for the client, and a stalled body does")

@@ -12,6 +12,8 @@ final class DeploymentRun {
         case reusedAddresses = "reused addresses"
         /// One deployment forms two clusters, which meet later.
         case halves = "halves of one deployment"
+        /// All seed nodes restart at once, and the other members have a longer list.
+        case restartedSeeds = "restarted seed nodes"
         /// A process starts under the name of a member, while another member restarts.
         case repeatedName = "repeated name"
     }
@@ -45,6 +47,7 @@ final class DeploymentRun {
         switch scenario {
         case .reusedAddresses: reuseAddresses()
         case .halves: splitDeployment()
+        case .restartedSeeds: restartSeedNodes()
         case .repeatedName: repeatName()
         }
     }
@@ -214,6 +217,26 @@ extension DeploymentRun {
         pause(upTo: random.oneIn(3) ? 50 : 2)
         simulator.start(first.index)
         return [first]
+    }
+
+    private func restartSeedNodes() {
+        let founders = machines(from: 0, count: 5...7)
+        let deployment = Deployment(
+            label: "first", kind: .cache, seeds: .addresses(count: founders.count),
+            founders: founders)
+        deployment.configure(namePrefix: "n")
+        for machine in founders { simulator.start(machine.index) }
+        wait(for: "the cluster to form", atMost: 60) { deployment.blocker }
+        let seedNodes = founders.prefix(2)
+        for machine in seedNodes {
+            simulator.crash(machine.index)
+            machine.configuration.seeds = seedNodes.map(\.configuration.address)
+            machine.configuration.expectedNodes = seedNodes.count
+        }
+        // A cache removes the nodes after 30 seconds.
+        pause(upTo: random.pick([1, 10, 50]))
+        for machine in seedNodes { simulator.start(machine.index) }
+        wait(for: "the seed nodes to rejoin", atMost: 90) { deployment.blocker }
     }
 
     private func repeatName() {

@@ -105,6 +105,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var flushesDatabases = false
     /// The changes of the topology that an operator makes, as in one run in three.
     package private(set) var topologyScript: TopologyScript?
+    /// Whether nodes only join and leave, so that no command may fail (rule M8).
+    package private(set) var isFaultless = false
     /// Whether the run is that of a cache with a `ShiftingPartition`.
     package private(set) var splitsCache = false
     /// Whether clients also grep at QUORUM, as in one run in two.
@@ -183,6 +185,24 @@ package struct SimulationPlan: Sendable {
         let keepsRecords = !formsUnderFaults && evictingMemory == nil && fullMemory == nil
         hasRecords = (2...4).contains(seed % 7) && keepsRecords
         hasSearchWorkers = self.seed % 2 == 0
+        removeFaults(seed: seed)
+    }
+
+    /// Replaces some runs with changes of the topology by one in which nothing else goes wrong.
+    private mutating func removeFaults(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 40 << 56)
+        guard topologyScript != nil, random.oneIn(8) else { return }
+        var plan = Self.scripted(nodes: 3, isPersistent: isPersistent)
+        plan.number = number
+        plan.seed = self.seed
+        plan.add(TopologyScript(plannedFrom: &random), &random)
+        plan.skews = plan.skews.map { $0 / 10 }
+        plan.isFaultless = true
+        plan.hasRedisClients = true
+        plan.allowsFastPath = allowsFastPath
+        plan.hasRandomSlices = true
+        plan.clients = 2
+        self = plan
     }
 
     /// Creates a plan with only a fixed cluster, plain clients and faults, on which random and

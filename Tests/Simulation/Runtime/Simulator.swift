@@ -29,7 +29,7 @@ final class Simulator {
 
     var faults: [FaultScheduleState] = []
     var shiftingPartition = ShiftingPartition()
-    var areFaultsEnabled = true
+    lazy var areFaultsEnabled = !plan.isFaultless
     var faultCounts: [SimulationPlan.Fault: Int] = [:]
     var blackouts = 0
     private(set) var failedSyncs = 0

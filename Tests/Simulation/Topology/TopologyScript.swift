@@ -9,6 +9,7 @@ package struct TopologyScript: Sendable {
         case joinThenLeave = "away and back by join and leave"
         case leaveThenRejoin = "away and back by leave and rejoin"
         case mixed = "mixed changes"
+        case planned = "joins and leaves without faults"
         case twoOfFiveReplicas = "removal of two of five replicas"
         case secondRemoval = "second removal"
         case automaticRemoval = "automatic removal"
@@ -101,6 +102,15 @@ package struct TopologyScript: Sendable {
                 3, random.pick([[.replace, .replace], [.leave, .leave, .join(2)]])
             )
         }
+    }
+
+    /// Creates a script in which members only join and leave.
+    init(plannedFrom random: inout SeededGenerator) {
+        scenario = .planned
+        founders = random.pick([3, 3, 4])
+        steps = random.pick([
+            [.join(1), .leave], [.join(2), .leave], [.join(1), .leave, .join(1)],
+        ])
     }
 
     /// Whether the cluster must cope without any administrative command.

@@ -314,13 +314,12 @@ extension RedisWorkload {
     /// reply alone, if there is one.
     mutating func record(_ reply: RESPValue, to operation: RedisOperation) -> String? {
         if case .error(let text) = reply {
-            // Only the last clause of an error says whether the command may have been applied.
-            let isDefinite = text.split(separator: ";").last?.hasPrefix(" nothing was ") == true
-            if isDefinite { recordFailure(of: operation) }
+            // A client knows only the prefix. Any but this one promises that nothing was applied.
+            if !text.hasPrefix("INDETERMINATE ") { recordFailure(of: operation) }
             if case .flushDatabase(let flush) = operation.purpose {
                 databases.endFlush(flush, hasSucceeded: false, at: tick())
             }
-            let isExpected = ["NOREPLICAS", "OOM", "CLUSTERDOWN", "ERR"].contains {
+            let isExpected = ["NOREPLICAS", "OOM", "CLUSTERDOWN", "ERR", "INDETERMINATE"].contains {
                 text.hasPrefix($0)
             }
             return isExpected ? nil : "unexpected error \(text)"

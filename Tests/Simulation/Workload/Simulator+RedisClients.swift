@@ -14,6 +14,10 @@ final class SimulatedRedisClient {
     /// Number of replies received for the commands of the oldest operation.
     var replyCount = 0
     var pipelineCount = 0
+    /// How often the last operation of the latest pipeline was repeated.
+    var repeatCount = 0
+    /// Whether the latest pipeline was sent to an active member.
+    var hasReachedMember = false
     /// Whether an operation of the latest pipeline got an error or no reply.
     var hasFailed = false
     /// The reply to the last command of each finished operation of the latest pipeline.
@@ -69,8 +73,23 @@ extension Simulator {
         }
         (client.pipeline, client.replyCount) = (pipeline, 0)
         client.pipelineCount += 1
+        client.repeatCount = 0
+        client.hasReachedMember = isStayingMember(machines[session.machine])
+        sendPipeline(of: client, on: session)
+        let timeout = RedisClientEvent.timeout(
+            client: client.number, pipeline: client.pipelineCount)
+        queue.add(.redis(timeout), at: now + clientTimeout)
+    }
+
+    /// Whether a machine is a member that is not about to leave.
+    private func isStayingMember(_ machine: SimulatedMachine) -> Bool {
+        guard let node = machine.process?.node else { return false }
+        return node.notReadyReason == nil && node.topology?.member(machine.id)?.state == .active
+    }
+
+    private func sendPipeline(of client: SimulatedRedisClient, on session: SimulatedRedisSession) {
         var output = IOBuffer()
-        for command in pipeline.flatMap(\.commands) {
+        for command in client.pipeline.flatMap(\.commands) {
             log {
                 let text = command.map { $0.prefix(24) }.joined(separator: " ")
                 return "r\(client.number) at n\(session.machine): \(text)"
@@ -78,9 +97,6 @@ extension Simulator {
             output.appendCommand(command.map { Array($0.utf8) })
         }
         send(output.bytes, on: session)
-        let timeout = RedisClientEvent.timeout(
-            client: client.number, pipeline: client.pipelineCount)
-        queue.add(.redis(timeout), at: now + clientTimeout)
     }
 
     func receive(_ bytes: [UInt8], on session: SimulatedRedisSession) {
@@ -108,8 +124,15 @@ extension Simulator {
             return
         }
         log { "r\(client.number) \(operation.name) ← \(Self.summary(reply))" }
-        client.pipeline.removeFirst()
         client.replyCount = 0
+        if case .error(let text) = reply, let session = client.session {
+            if plan.isFaultless, client.hasReachedMember, isStayingMember(machines[session.machine])
+            {
+                violations.append("redis: \(operation.name) failed without a fault (M8): \(text)")
+            }
+            if repeats(after: text, client) { return sendPipeline(of: client, on: session) }
+        }
+        client.pipeline.removeFirst()
         client.replies.append(reply)
         client.hasFailed = client.hasFailed || reply.isError
         if let violation = redis.record(reply, to: operation) {
@@ -117,6 +140,18 @@ extension Simulator {
         }
         countReply(reply, to: operation)
         if client.pipeline.isEmpty { scheduleNextPipeline(of: client) }
+    }
+
+    /// Decides whether a client sends a command again, as go-redis does after these errors. The
+    /// histories count it as one call, so they reject a command that is applied twice.
+    private func repeats(after error: String, _ client: SimulatedRedisClient) -> Bool {
+        let prefixes = ["NOREPLICAS ", "CLUSTERDOWN ", "TRYAGAIN ", "LOADING ", "READONLY "]
+        guard areClientsEnabled, client.pipeline.count == 1, client.repeatCount < 3,
+            prefixes.contains(where: error.hasPrefix)
+        else { return false }
+        client.repeatCount += 1
+        count("repeated Redis command")
+        return true
     }
 
     private static func summary(_ reply: RESPValue) -> String {

@@ -15,7 +15,9 @@ def slot_of(key):
 
 
 def slot_ports(port):
-    """Returns the port of the primary of each slot."""
+    """Returns the port of the primary of each slot. A standalone server serves them all."""
+    if b"cluster_enabled:0" in call(port, "INFO", "cluster"):
+        return [port] * SLOTS
     ports = [None] * SLOTS
     for first, last, primary, *_ in call(port, "CLUSTER", "SLOTS"):
         ports[first:last + 1] = [primary[1]] * (last - first + 1)

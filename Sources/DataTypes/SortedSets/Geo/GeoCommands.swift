@@ -174,6 +174,7 @@ extension GeoSearch {
     ) throws(CommandFailure) {
         // GEOSEARCHSTORE has its destination before the options.
         let mayStore = stores && !isGeoSearch
+        var shapeOption: String?
         var reader = OptionReader(arguments, from: start)
         while let option = try reader.next() {
             switch option {
@@ -185,11 +186,7 @@ extension GeoSearch {
                 let number = try reader.count()
                 guard number > 0 else { throw .error("ERR COUNT must be > 0") }
                 count = number
-            case "ANY":
-                guard count != nil else {
-                    throw .error("ERR the ANY argument requires COUNT argument")
-                }
-                isAny = true
+            case "ANY": isAny = true
             case "STORE" where mayStore, "STOREDIST" where mayStore:
                 guard !reader.isAtEnd else { throw .syntax }
                 (target, storesDistances) = (try reader.bytes(), option == "STOREDIST")
@@ -197,11 +194,13 @@ extension GeoSearch {
             case "FROMMEMBER" where isGeoSearch: member = try reader.bytes()
             case "FROMLONLAT" where isGeoSearch:
                 centre = try AtomicCommand.point(reader.bytes()[...], reader.bytes()[...])
-            case "BYRADIUS" where isGeoSearch && shape == nil:
+            case "BYRADIUS" where isGeoSearch && shapeOption != "BYBOX":
+                shapeOption = option
                 let radius = try reader.bytes()
                 unit = try AtomicCommand.unit(reader.bytes()[...])
                 shape = .circle(radius: try Self.length(radius[...]) * unit)
-            case "BYBOX" where isGeoSearch && shape == nil:
+            case "BYBOX" where isGeoSearch && shapeOption != "BYRADIUS":
+                shapeOption = option
                 let (width, height) = (try reader.bytes()[...], try reader.bytes()[...])
                 unit = try AtomicCommand.unit(reader.bytes()[...])
                 shape = try .box(
@@ -209,6 +208,7 @@ extension GeoSearch {
             default: throw .syntax
             }
         }
+        if isAny, count == nil { throw .error("ERR the ANY argument requires COUNT argument") }
         if target != nil, !replyOptions.isEmpty {
             throw .error(
                 "ERR STORE option in \(arguments.name.uppercasedKeyword) is not compatible with"

@@ -71,8 +71,21 @@ enum ClusterCommands {
         return isQueued ? nil : node.context.redirection(for: slot, node.replica)
     }
 
+    /// The subcommands that describe the nodes and their slots. A client that gets an answer to one
+    /// of them spreads its commands over the nodes, even if INFO says `standalone`.
+    private static let layoutSubcommands = [
+        "INFO", "NODES", "SLOTS", "SHARDS", "REPLICAS", "SLAVES",
+    ]
+
+    /// Clients recognise a standalone server by the first sentence, which is that of Redis.
+    private static let standaloneError =
+        "ERR This instance has cluster support disabled; a cluster client needs nodes that run with"
+        + " --resp-mode cluster"
+
     private static let cluster: RESPCommandSpec.Handler = { client, arguments, node, output in
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
+        guard node.configuration.respMode == .cluster || !layoutSubcommands.contains(subcommand)
+        else { return client.reply(error: standaloneError, &output) }
         switch (subcommand, arguments.count) {
         case ("KEYSLOT", 3):
             let slot = Slot(ofName: arguments[2].bytes)

@@ -171,13 +171,9 @@ enum DataCommands {
         case .never: return nil
         case .firstArgument: break
         case .lastArgument: text = argv[argv.count - 1]
-        case .blockOption(let start):
-            let options = argv.dropLast().map {
-                String(decoding: $0, as: UTF8.self).uppercasedKeyword
-            }
-            .dropFirst(start)
-            let end = options.firstIndex(of: "STREAMS") ?? options.endIndex
-            guard let position = options[..<end].firstIndex(of: "BLOCK") else { return nil }
+        case .blockOption:
+            let options = MovableKeys.streamOptions(in: 1..<argv.count - 1) { Array(argv[$0]) }
+            guard let position = options["BLOCK"] else { return nil }
             text = argv[position + 1]
             unit = 1
         }

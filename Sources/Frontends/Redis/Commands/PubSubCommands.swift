@@ -29,10 +29,7 @@ enum PubSubCommands {
             "sunsubscribe", -1, "pubsub",
             "Unsubscribes from the given shard channels, or from all of them.",
             traits: .allowedWhileSubscribed, unsubscribing(from: .shard)),
-        RESPCommandSpec(
-            "spublish", 3, "pubsub",
-            "Publishes a message to the subscribers of a shard channel on every node.",
-            traits: .fast, reach: .channel, exec: .shardMessage, publishing(toShard: true)),
+        RESPCommandSpec(.spublish, publishing(toShard: true)),
         RESPCommandSpec(.publish, publishing(toShard: false)),
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
@@ -83,7 +80,7 @@ enum PubSubCommands {
     private static func publishing(toShard: Bool) -> RESPCommandSpec.Handler {
         submitting { (_, arguments, _) throws(CommandFailure) in
             if let error = lengthError(in: [arguments[1]], isShard: toShard) { throw .error(error) }
-            let prefix = toShard ? Subscriptions.shardPrefix : []
+            let prefix = toShard ? ShardChannel.prefix : []
             return PendingCommand(.publish(channelPrefix: prefix), .commandReply)
         }
     }
@@ -93,7 +90,7 @@ enum PubSubCommands {
         in names: some Sequence<UnsafeRawBufferPointer>, isShard: Bool
     ) -> String? {
         let limit =
-            TransactionContext.maxChannelLength - (isShard ? Subscriptions.shardPrefix.count : 0)
+            TransactionContext.maxChannelLength - (isShard ? ShardChannel.prefix.count : 0)
         return names.first { $0.count > limit }.map {
             "ERR channel name is \($0.count) bytes, the limit is \(limit)"
         }
@@ -126,8 +123,8 @@ enum PubSubCommands {
         case ("NUMSUB", _): query = .channels(names)
         case ("NUMPAT", 0): query = .patterns
         case ("SHARDCHANNELS", 0...1):
-            query = .matching(Subscriptions.shardPrefix + (names.first ?? [UInt8(ascii: "*")]))
-        case ("SHARDNUMSUB", _): query = .channels(names.map { Subscriptions.shardPrefix + $0 })
+            query = .matching(ShardChannel.prefix + (names.first ?? [UInt8(ascii: "*")]))
+        case ("SHARDNUMSUB", _): query = .channels(names.map { ShardChannel.prefix + $0 })
         default: return .unknownSubcommand(subcommand, of: "PUBSUB")
         }
         guard query.fitsInMessage else {

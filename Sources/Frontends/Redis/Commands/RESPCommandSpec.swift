@@ -11,8 +11,6 @@ struct RESPCommandSpec: Sendable {
 
     /// The special treatment that a queued command gets from EXEC.
     enum ExecRole {
-        /// The transaction publishes the message on a shard channel.
-        case shardMessage
         /// A script that the command loads is available to the transaction.
         case scriptLoad
         /// The handler that replaces the usual one.

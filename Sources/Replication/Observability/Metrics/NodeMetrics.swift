@@ -3,6 +3,9 @@ package import GrepvineDistCore
 /// Process-level statistics supplied by the runtime. All are zero if the runtime supplies none.
 package struct ProcessMetrics: Sendable {
     package var id: Int32 = 0
+    /// The name and release of the kernel and the machine's architecture, as `uname -srm` prints
+    /// them.
+    package var operatingSystem = ""
     package var clientLimit = 0
     /// Requests in the last full second.
     package var requestsPerSecond: UInt64 = 0

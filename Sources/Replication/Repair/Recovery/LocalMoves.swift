@@ -23,6 +23,8 @@ package struct LocalMoves {
     /// For each joint partition, an upper bound on the ballots promised before the joint phase.
     private var drainLimits: [Partition: HybridTimestamp] = [:]
     private var historyStarts: [Partition: HybridTimestamp] = [:]
+    /// The node's clock at the end of its latest catch-up.
+    private(set) var caughtUpAt = HybridTimestamp(rawValue: 0)
     /// Until when purges wait in the partitions that a learner is copying from this node.
     private var purgeDelays: [Partition: Instant] = [:]
     /// The partitions whose records this node no longer needs.
@@ -61,6 +63,10 @@ package struct LocalMoves {
             Partition.all.filter { new.nextMove(of: $0)?.destination == context.id })
         copied = PartitionSet(copied.elements.filter(learning.contains))
         for partition in Partition.all where new.changedAt(partition) >= (old?.epoch ?? 0) + 1 {
+            // The catch-up has set the start of the history, and a joint quorum needs no more.
+            let isHandedOver =
+                caughtUp.contains(partition) && new.epoch == (old?.epoch ?? 0) + 1
+                && old?.owners(of: partition).allSatisfy { new.member($0) != nil } == true
             forgetCatchUp(of: partition)
             receiving.remove(partition)
             purgeDelays[partition] = nil
@@ -70,7 +76,9 @@ package struct LocalMoves {
                 catchingUp.insert(partition)
             }
             // Without a successor, the remaining owners stand for the one that is gone (rule M6).
-            guard let before = old?.establishedOwners(of: partition) else { continue }
+            guard !isHandedOver, let before = old?.establishedOwners(of: partition) else {
+                continue
+            }
             let after = new.establishedOwners(of: partition)
             if before.count(where: { !after.contains($0) })
                 > after.count(where: { !before.contains($0) })
@@ -111,6 +119,7 @@ package struct LocalMoves {
     mutating func finishCatchUp(of partition: Partition, clock: HybridTimestamp) {
         forgetCatchUp(of: partition)
         unsynced.insert(partition)
+        caughtUpAt = clock
         historyStarts[partition] = max(clock, historyStarts[partition] ?? clock)
     }
 

@@ -8,7 +8,7 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package static let layout = WireLayout(
         Self.init, \.flags, \.epoch, \.settingsVersion, \.copied, \.caughtUp, \.recovering,
         \.dataBytes, \.capacityBytes, \.evictableBytes, \.receivedBytes, \.savedBytes,
-        \.maxUncompressedBytes, \.witnessed, \.unconnectable)
+        \.maxUncompressedBytes, \.witnessed, \.unconnectable, \.caughtUpAt, \.drainedTo)
 
     /// Properties of the reporting node.
     package struct Flags: OptionSet, WireValue {
@@ -55,6 +55,10 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package var witnessed = PartitionSet()
     /// The members that answer gossip, but accept no connection from the node.
     package var unconnectable: [NodeID] = []
+    /// The node's clock at the end of its latest catch-up; zero if `caughtUp` is empty.
+    package var caughtUpAt = HybridTimestamp(rawValue: 0)
+    /// The latest `caughtUpAt` of any node up to which this one has no write in flight (rule M8).
+    package var drainedTo = HybridTimestamp(rawValue: 0)
 
     private static let unlimited = 1 << 48
     /// An allowance for the originals that stay in the log until the next checkpoint.
@@ -73,6 +77,7 @@ extension RebalanceReport {
         if context.votes != nil { flags.insert(.isVoter) }
         (epoch, settingsVersion) = (context.epoch, context.topology?.settings.version ?? 0)
         (copied, caughtUp) = (replica.moves.copied, replica.moves.caughtUp)
+        if !caughtUp.isEmpty { caughtUpAt = replica.moves.caughtUpAt }
         if replica.recoveringCount > 0 {
             recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })
         }

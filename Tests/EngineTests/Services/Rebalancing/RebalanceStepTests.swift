@@ -34,6 +34,21 @@ struct RebalanceStepTests {
         view.nextStep(overdueEpoch: 0).begun.map(\.partition)
     }
 
+    @Test("a move waits for the earlier writes of the reachable members (M8)")
+    func waitsForWrites() {
+        let time = HybridTimestamp(rawValue: 100)
+        var view = joint
+        view.reports[Self.joiner]?.caughtUp.insert(partition)
+        view.reports[Self.joiner]?.caughtUpAt = time
+        let step = view.nextStep(overdueEpoch: 0)
+        #expect(step.finished == [partition])
+        for number in 2...4 { view.reports[ClusterView.id(number)]?.drainedTo = time }
+        #expect(!view.areWritesDrained(before: step))
+        #expect(view.killing(1).areWritesDrained(before: step))
+        view.reports[ClusterView.id(1)]?.drainedTo = time
+        #expect(view.areWritesDrained(before: step))
+    }
+
     @Test("a move begins once it is copied, and its destination and a majority are available")
     func begins() {
         #expect(planned.nextStep(overdueEpoch: 0).isEmpty)
