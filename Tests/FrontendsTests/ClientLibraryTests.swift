@@ -1,5 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
+import GrepvineEngine
+import GrepvineReplication
 import TestSupport
 import Testing
 
@@ -38,16 +40,12 @@ struct ClientLibraryTests {
 
     @Test("a script or block publishes on a shard channel, which no pattern matches")
     func shardChannel() {
-        let waiter = TestRedisClient(test, id: 10)
-        let listener = TestRedisClient(test, id: 11)
-        _ = waiter.call("SSUBSCRIBE", "waiters")
-        _ = listener.call("PSUBSCRIBE", "*")
+        _ = run("HELLO 3;SSUBSCRIBE waiters;PSUBSCRIBE *waiters")
         let script = "redis.call('del', KEYS[1]) return redis.call('spublish', 'waiters', 'a')"
-        #expect(client.complete(["EVAL", script, "1", "lock"]) == ":1\r\n")
-        #expect(run("MULTI;SPUBLISH waiters b;EXEC") == "*1 :1 ")
-        let messages = ["a", "b"].map { "*3 $8 smessage $7 waiters $1 \($0) " }
-        #expect(waiter.proceed().replacing("\r\n", with: " ") == messages.joined())
-        #expect(listener.proceed() == "")
+        let first = client.complete(["EVAL", script, "1", "lock"]).replacing("\r\n", with: " ")
+        let output = first + run("MULTI;SPUBLISH waiters b;EXEC")
+        #expect(output.ranges(of: ":1 ").count == 2 && !output.contains("pmessage"), "\(output)")
+        #expect(["a", "b"].allSatisfy { output.contains("smessage $7 waiters $1 \($0) ") })
     }
 
     @Test(

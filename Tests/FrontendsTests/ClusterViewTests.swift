@@ -221,7 +221,7 @@ struct ClusterViewTests {
 
     @Test("a single node on loopback names the address that the client connected to")
     func wildcard() {
-        let client = TestRedisClient(TestNode())
+        let client = TestRedisClient(TestNode { $0.respMode = .cluster })
         client.session.localAddress = GrepvineAddress(host: "10.0.0.9", port: 7379)
         for subcommand in ["SLOTS", "SHARDS", "NODES"] {
             let reply = client.call("CLUSTER", subcommand)

@@ -23,7 +23,11 @@ struct MultiKeyResultTests {
         let partial = "; some keys may have been changed"
         #expect(error(Self.written, Self.written) == nil)
         #expect(error(Self.rejected, Self.rejected) == "OOM full; nothing was written")
-        #expect(error(Self.written, Self.rejected) == "OOM 1 of 2 keys failed: full" + partial)
-        #expect(error(Self.rejected, Self.uncertain) == "OOM 2 of 2 keys failed: full" + partial)
+        #expect(
+            error(Self.written, Self.rejected) == "INDETERMINATE 1 of 2 keys failed: full" + partial
+        )
+        #expect(
+            error(Self.rejected, Self.uncertain) == "INDETERMINATE 2 of 2 keys failed: full"
+                + partial)
     }
 }

@@ -1775,9 +1775,9 @@ extension Membership {
             table.update(index) { $0.retry = RetrySchedule(next: now + delay, delay: delay) }
             return true
         }
-        // A namesake, or a node without a cluster, may yet turn out to be the member. Any other has
-        // taken its address for good.
-        if stranger.clusterID != NodeID.none, !isNamesake {
+        // A node without a cluster may yet turn out to be the member, and so may a namesake while a
+        // seed may be restarting. Any other has taken its address for good.
+        if stranger.clusterID != NodeID.none, !isNamesake || unreachableSeeds.isEmpty {
             table.update(index) { $0.retry = RetrySchedule(next: .distantFuture, delay: delay) }
         }
         return false

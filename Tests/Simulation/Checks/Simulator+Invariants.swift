@@ -430,6 +430,8 @@ extension Simulator {
     /// Checks that no span stays open in an idle cluster, and that each parent is in the trace.
     func checkSpans() {
         guard recordsSpans else { return }
+        // The clients may have filled the memory again, and hints for a full node are never done.
+        deleteBallast()
         wait(until: "all spans to end", atMost: 70) { simulator in
             simulator.machines.allSatisfy { $0.process?.node.context.spans.openCount ?? 0 == 0 }
         }
