@@ -16,7 +16,7 @@ static inline SSL_CTX *grepvine_tls_context_create(void) {
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_read_ahead(context, 1);
-    SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
+    SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN | SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, 0);
     X509_VERIFY_PARAM *parameters = SSL_CTX_get0_param(context);
     // The common name is a user's name, so it must never pass for a host name.

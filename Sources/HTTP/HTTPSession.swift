@@ -33,6 +33,9 @@ package struct HTTPSession {
     private var requestCount: UInt64 = 0
     private var isDraining = false
 
+    /// Set if the node listens only on loopback and has no TLS.
+    package var hostCheck: HostCheck?
+
     package init(id: UInt64) { self.id = id }
 
     /// False if the connection is closing, or is waiting for a login or for capacity.
@@ -70,6 +73,9 @@ package struct HTTPSession {
             else { return }
             do throws(HTTPProblem) {
                 if !exchange.hasStarted {
+                    if let hostCheck, node.allowsAnonymousClients {
+                        try hostCheck.verify(exchange.call.request.header("host"))
+                    }
                     let route = try exchange.resolve(in: routes)
                     guard try authenticate(&exchange.call, for: route, node) else { return }
                     exchange.call.beginSpan(for: route, isEncrypted: origin.isEncrypted)

@@ -124,6 +124,22 @@ package struct SearchResultBatch: Sendable {
     /// Whether the search was cancelled. `work` then covers the time up to the cancellation.
     package var isCancelled = false
 
+    /// The target size of one batch, in bytes.
+    package static let targetBytes = 256 << 10
+
+    package init(
+        id: UInt64, hits: HitList = [], state: SearchState, work: SearchStats = SearchStats(),
+        corruptSegment: UInt64? = nil, isShared: Bool = false, isCancelled: Bool = false
+    ) {
+        self.id = id
+        self.hits = hits
+        self.state = state
+        self.work = work
+        self.corruptSegment = corruptSegment
+        self.isShared = isShared
+        self.isCancelled = isCancelled
+    }
+
     /// Returns the report for a search that this node has no capacity to run.
     package static func rejection(_ id: UInt64) -> SearchResultBatch {
         SearchResultBatch(id: id, state: .overloaded)

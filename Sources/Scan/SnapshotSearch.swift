@@ -24,8 +24,6 @@ package struct SnapshotSearch {
     /// Whether the last hit of the current batch was truncated.
     private var isTruncated = false
 
-    /// The target size of one batch, in bytes.
-    private static let batchBytes = 256 << 10
     /// The number of hits built between checks of the deadline.
     private static let hitsPerPoll = 64
 
@@ -219,7 +217,7 @@ package struct SnapshotSearch {
     private var allowance: Int { task.allowance ?? .max }
 
     /// The size at which a batch ends. Half of the allowance is left for its last hit.
-    private var maxBatchBytes: Int { min(Self.batchBytes, allowance / 2 + 1) }
+    private var maxBatchBytes: Int { min(SearchResultBatch.targetBytes, allowance / 2 + 1) }
 
     private struct Batch {
         var hits = HitList()

@@ -54,6 +54,13 @@ struct LineFinder: Sendable {
         }
     }
 
+    /// The approximate memory of the compiled pattern in bytes, without its caches.
+    var compiledBytes: Int {
+        if case .list(let list) = strategy { return list.footprint }
+        return 16 * automaton.transitions.count + 128 * automaton.positionCount
+            + (dfa?.decoderBytes ?? 0)
+    }
+
     /// A cache that has been flushed keeps its capacity.
     var cacheBytes: Int {
         let forward = dfa.map { $0.work.flushes > 0 ? $0.maxCacheBytes : $0.cacheBytes }

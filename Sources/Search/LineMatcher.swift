@@ -65,6 +65,16 @@ package struct LineMatcher: Sendable {
         mutating get { conditions.reduce(finder.cacheBytes) { $0 + $1.finder.cacheBytes } }
     }
 
+    /// The approximate memory of the query and its compiled form in bytes, without the caches.
+    package var compiledBytes: Int {
+        let texts = [query.pattern, query.filter.jsonPath ?? ""] + query.filter.globs
+        // Several components keep a copy of the query, or a parsed form of its texts.
+        let own = finder.compiledBytes + 4 * texts.reduce(0) { $0 + $1.utf8.count }
+        return conditions.reduce(own) {
+            $0 + $1.finder.compiledBytes + 4 * $1.query.pattern.utf8.count
+        }
+    }
+
     /// Frees the buffers that a large hit has left, so that an idle matcher is small.
     package mutating func trimBuffers() {
         if block.capacity > 32 << 10 { block = [] }

@@ -231,8 +231,11 @@ public final class GrepvineServer: @unchecked Sendable {
         let persisted = try writeAheadLog?.read(memory: memory) {
             progress.write($0, at: SystemClock.now().wall)
         }
+        var seeded = configuration.node
+        seeded.secret = SipHash.Key(
+            low: .random(in: .min ... .max), high: .random(in: .min ... .max))
         node = Node(
-            configuration: configuration.node, state: loadState,
+            configuration: seeded, state: loadState,
             seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
             persisted: persisted)
         node.context.slice.clock = SystemClock.coarseTime

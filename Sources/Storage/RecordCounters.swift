@@ -15,6 +15,8 @@ struct RecordCounters: ~Copyable {
     /// The number of tags, which are among the expiring internal values.
     private(set) var tags = 0
     var candidates = EvictionCandidates()
+    /// The key of the records' fingerprints.
+    private(set) var digestSecret = SipHash.Key.zero
 
     init() {
         partitions = .allocate(capacity: Partition.count)
@@ -64,14 +66,23 @@ struct RecordCounters: ~Copyable {
         let number = Int(source.partition.number)
         if let stored {
             partitions[number].digest.replace(
-                key: source.key.bytes, old: stored.version, new: source.version)
+                key: source.key.bytes, old: stored.version, new: source.version,
+                secret: digestSecret)
         } else {
-            partitions[number].digest.add(key: source.key.bytes, version: source.version)
+            partitions[number].digest.add(
+                key: source.key.bytes, version: source.version, secret: digestSecret)
         }
     }
 
     mutating func removeFromDigest(_ record: RecordView, in number: Int) {
-        partitions[number].digest.remove(key: record.key.bytes, version: record.version)
+        partitions[number].digest.remove(
+            key: record.key.bytes, version: record.version, secret: digestSecret)
+    }
+
+    /// Replaces all digests by those that were computed under another secret.
+    mutating func setDigests(_ digests: [PartitionDigest], secret: SipHash.Key) {
+        for number in digests.indices { partitions[number].digest = digests[number] }
+        digestSecret = secret
     }
 
     /// Counts a new record. The digest does not change.

@@ -86,7 +86,7 @@ extension RecordStore {
         forEachRecord(in: partition) { record in
             let version = record.version
             guard version.clock <= limit else { return }
-            let fingerprint = PartitionDigest.fingerprint(key: record.key.bytes, version: version)
+            let fingerprint = self.fingerprint(of: record)
             digest.add(fingerprint)
             entries.append(
                 AntiEntropyEntry(
@@ -100,14 +100,23 @@ extension RecordStore {
         return digest
     }
 
+    /// The record's part of its partition's digest.
+    func fingerprint(of record: RecordView) -> (low: UInt64, high: UInt64) {
+        PartitionDigest.fingerprint(
+            key: record.key.bytes, version: record.version, secret: counters.digestSecret)
+    }
+
+    /// A hash of the record's key and version that is the same on all members.
+    package func name(of record: RecordView, salt: UInt64 = 0) -> UInt64 {
+        SketchEntryHasher.of(fingerprint(of: record), salt: salt)
+    }
+
     /// Returns the record that an entry describes; nil if it has been replaced or removed.
     package func find(_ entry: AntiEntropyEntry, salt: UInt64) -> RecordView? {
         let slot = index.firstSlot(of: entry.hash) { address in
             let record = segments.bases.record(address)
             guard record.clock == entry.clock else { return false }
-            let name = SketchEntryHasher.of(
-                key: record.key.bytes, version: record.version, salt: salt)
-            return name == entry.name
+            return name(of: record, salt: salt) == entry.name
         }
         return slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
     }
@@ -118,7 +127,7 @@ extension RecordStore {
         var digest = PartitionDigest.empty
         forEachRecord(in: partition) { record in
             guard record.clock <= limit else { return }
-            digest.add(key: record.key.bytes, version: record.version)
+            digest.add(fingerprint(of: record))
         }
         return digest
     }

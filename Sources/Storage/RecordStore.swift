@@ -154,6 +154,55 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         }
     }
 
+    /// Returns a snapshot that covers the first of `partitions`, and as many more as fit into about
+    /// `maxBytes`. Their records are copied, so the snapshot keeps no segment in memory. Only a
+    /// partition that is much larger gets an ordinary snapshot.
+    ///
+    /// - Returns: The snapshot, the number of partitions that it covers, and the bytes copied.
+    package func snapshot(of partitions: ArraySlice<Partition>, maxBytes: Int)
+        -> (segments: [SegmentSnapshot], partitionCount: Int, copiedBytes: Int)
+    {
+        var records: [RecordView] = []
+        var size = 0
+        var count = 0
+        for partition in partitions where size < maxBytes {
+            let before = (count: records.count, size: size)
+            forEachRecord(in: partition) { record in
+                guard !record.isTombstone, !record.isStub else { return }
+                records.append(record)
+                size += record.size
+            }
+            guard size <= 4 * maxBytes else {
+                guard count > 0 else { return (snapshot(), 1, 0) }
+                records.removeLast(records.count - before.count)
+                size = before.size
+                break
+            }
+            count += 1
+        }
+        // Spilled values are searched in their files, which take no memory.
+        let cold = hasColdValues ? snapshot().filter(\.isCold) : []
+        guard size > 0 else { return (cold, count, 0) }
+        guard let copy = SegmentSnapshot(copying: records, size: size, dictionaries.all) else {
+            return (snapshot(), count, 0)
+        }
+        return (cold + [copy], count, size)
+    }
+
+    /// Changes the key of the digests, and computes them again. A node does so when it first learns
+    /// of its cluster, and then usually has no records.
+    package mutating func setDigestSecret(_ secret: SipHash.Key) {
+        guard secret != counters.digestSecret else { return }
+        var digests = Partition.all.map { _ in PartitionDigest.empty }
+        for partition in Partition.all where keys(in: partition) > 0 {
+            forEachRecord(in: partition) {
+                digests[Int(partition.number)].add(
+                    key: $0.key.bytes, version: $0.version, secret: secret)
+            }
+        }
+        counters.setDigests(digests, secret: secret)
+    }
+
     /// Removes all records without writing tombstones, so any version of a key can be merged again.
     package mutating func removeAll() {
         index.removeAll()
@@ -436,7 +485,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         var recomputed = PartitionCounters()
         forEachRecord(in: partition) { record in
             outcome.records += 1
-            recomputed.digest.add(key: record.key.bytes, version: record.version)
+            recomputed.digest.add(fingerprint(of: record))
             recomputed.add(record.isTombstone, record.expiryMilliseconds, record.clock, record.size)
             if record.isWitness { recomputed.countWitness(of: record.valueLength, by: 1) }
         }

@@ -139,7 +139,7 @@ extension ClusterTests {
                 let socket = try TCPSocket(
                     port: cluster.plans[0].httpPort, receiveBuffer: 4096)
                 try socket.write(
-                    Array("GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: x\r\n\r\n".utf8))
+                    Array("GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: localhost\r\n\r\n".utf8))
                 let begun = try #require(try socket.read())
                 try #require(String(decoding: begun, as: UTF8.self).hasPrefix("HTTP/1.1 200 OK"))
                 // The result is far larger than the buffers, so the stream stays open.

@@ -93,7 +93,7 @@ extension ClusterTests {
                     let body = "{\"pattern\":\"\(pattern)\",\"count\":true}"
                     try socket.write(
                         Array(
-                            ("POST /v1/grep HTTP/1.1\r\nHost: x\r\n"
+                            ("POST /v1/grep HTTP/1.1\r\nHost: localhost\r\n"
                                 + "Content-Length: \(body.utf8.count)\r\n\r\n" + body).utf8))
                     return { socket.close() }
                 }

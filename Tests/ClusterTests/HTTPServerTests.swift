@@ -7,7 +7,7 @@ extension ClusterTests {
     struct HTTPServer {
         private static let body = Array(#"{"word":"needle"}"#.utf8)
         private static let head = Array(
-            ("POST /v1/ingest HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\n"
+            ("POST /v1/ingest HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\n"
                 + "Content-Length: \(body.count)\r\n\r\n").utf8)
 
         /// Returns a connection on which the node waits for the body of an ingest.
@@ -26,7 +26,7 @@ extension ClusterTests {
         func timeouts() async throws {
             try await ProcessCluster.run(1, arguments: ["--client-timeout", "1s"]) { cluster in
                 let idle = try TCPSocket(port: cluster.plans[0].httpPort)
-                try idle.write(Array("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
+                try idle.write(Array("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n".utf8))
                 let stalled = try Self.started(cluster)
                 try stalled.write(Array(Self.body.prefix(3)))
                 #expect(try Self.rest(of: stalled).hasPrefix("HTTP/1.1 408 "))
@@ -41,7 +41,8 @@ extension ClusterTests {
         func slowUpload() async throws {
             try await ProcessCluster.run(1) { cluster in
                 let socket = try TCPSocket(port: cluster.plans[0].httpPort)
-                let head = "POST /nowhere HTTP/1.1\r\nHost: a\r\nContent-Length: 400000\r\n\r\n"
+                let head =
+                    "POST /nowhere HTTP/1.1\r\nHost: localhost\r\nContent-Length: 400000\r\n\r\n"
                 try socket.write(Array(head.utf8))
                 for _ in 0..<20 {
                     try socket.write([UInt8](repeating: 32, count: 20_000))
@@ -80,7 +81,7 @@ extension ClusterTests {
             try await ProcessCluster.run(1) { cluster in
                 let port = cluster.plans[0].httpPort
                 let socket = try TCPSocket(port: port)
-                try socket.write(Array("GET /v1/changes HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
+                try socket.write(Array("GET /v1/changes HTTP/1.1\r\nHost: localhost\r\n\r\n".utf8))
                 var text = ""
                 func read(until part: String) throws {
                     for _ in 0..<20 where !text.contains(part) {

@@ -20,7 +20,7 @@ extension ClusterTests {
                     (plan.respPort, Array("*2\r\n$4\r\nECHO\r\n$20\r\nabcdefghijkl".utf8)),
                     (plan.respPort, Array("PING this is an inline command".utf8)),
                     (plan.port, Array(repeating: UInt8(0), count: 20)),
-                    (plan.httpPort, Array("GET /metrics HTTP/1.1\r\nHost: x\r\n".utf8)),
+                    (plan.httpPort, Array("GET /metrics HTTP/1.1\r\nHost: localhost\r\n".utf8)),
                 ]
                 let redis = try cluster.redis(0)
                 var sockets = try slow.map { (try TCPSocket(port: $0.0), $0.1[...]) }

@@ -11,7 +11,7 @@ extension ClusterTests {
             let body = (0..<count).map { "{\"n\":\($0)}\n" }.joined()
             let socket = try TCPSocket(port: port, timeout: .seconds(30))
             let head =
-                "POST /v1/ingest?prefix=logs/ HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"
+                "POST /v1/ingest?prefix=logs/ HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
                 + "Idempotency-Key: k\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
             try socket.write(Array((head + body).utf8))
             return socket

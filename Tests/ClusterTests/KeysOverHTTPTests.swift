@@ -16,7 +16,7 @@ extension ClusterTests {
                     let port = cluster.plans[index].httpPort
                     let socket = try TCPSocket(port: port)
                     let head = [
-                        line + " HTTP/1.1", "Host: x", "Connection: close", header,
+                        line + " HTTP/1.1", "Host: localhost", "Connection: close", header,
                         "Content-Length: \(body.utf8.count)", "", body,
                     ]
                     try socket.write(Array(head.joined(separator: "\r\n").utf8))

@@ -160,7 +160,9 @@ final class ProcessCluster {
     ) throws -> (status: Int, body: String) {
         let socket = try TCPSocket(port: port, timeout: timeout)
         let length = method == "GET" ? nil : "Content-Length: \(content.utf8.count)"
-        let head = ["\(method) \(path) HTTP/1.1", "Host: x", "Connection: close", header, length]
+        let head = [
+            "\(method) \(path) HTTP/1.1", "Host: localhost", "Connection: close", header, length,
+        ]
         let lines = head.compactMap(\.self) + ["", content]
         try socket.write(Array(lines.joined(separator: "\r\n").utf8))
         let text = String(decoding: try socket.readToEnd(), as: UTF8.self)

@@ -3,14 +3,12 @@ import Testing
 
 @Suite("The hash of a key in a node's index")
 struct KeyHashTests {
-    @Test("keys that collide for every seed of FastHash have different hashes")
+    @Test("keys that cancel a constant of FastHash have different hashes")
     func craftedKeys() {
-        // These bytes make the first factor zero.
+        // Without the secret, these bytes would make the first factor zero.
         let prefix: [UInt8] = [0xdb, 0x28, 0xb4, 0xa0, 0xd1, 0x7e, 0x03, 0xe7]
         let keys = ["aaaaaaaa", "bbbbbbbb"].map { prefix + Array($0.utf8) }
         let (seed, partition) = (UInt64(0x1234_5678_9abc_def1), Partition(number: 0))
-        let plain = keys.map { key in key.withRawSpan { FastHash.hash($0, seed: seed) } }
-        #expect(plain[0] == plain[1])
         let hashes = keys.map { key in
             key.withRawSpan { KeyHash($0, partition: partition, seed: seed) }
         }

@@ -14,7 +14,9 @@ struct PartitionDigestTests {
         -> PartitionDigest
     {
         var digest = PartitionDigest.empty
-        for (key, version) in records { digest.add(key: key.bytes.span.bytes, version: version) }
+        for (key, version) in records {
+            digest.add(key: key.bytes.span.bytes, version: version, secret: .zero)
+        }
         return digest
     }
 
@@ -31,10 +33,10 @@ struct PartitionDigestTests {
         var history: [PartitionDigest] = []
         for (key, version) in Self.records {
             history.append(digest)
-            digest.add(key: key.bytes.span.bytes, version: version)
+            digest.add(key: key.bytes.span.bytes, version: version, secret: .zero)
         }
         for (key, version) in Self.records.reversed() {
-            digest.remove(key: key.bytes.span.bytes, version: version)
+            digest.remove(key: key.bytes.span.bytes, version: version, secret: .zero)
             #expect(digest == history.popLast())
         }
         #expect(digest == .empty)
@@ -45,7 +47,7 @@ struct PartitionDigestTests {
         let (key, old) = Self.records[3]
         let new = GrepvineVersion(clock: HybridTimestamp(rawValue: 99), origin: 5)
         var replaced = Self.digest(Self.records)
-        replaced.replace(key: key.bytes.span.bytes, old: old, new: new)
+        replaced.replace(key: key.bytes.span.bytes, old: old, new: new, secret: .zero)
         var other = Self.records
         other[3] = (key, new)
         #expect(replaced == Self.digest(other))
@@ -55,7 +57,7 @@ struct PartitionDigestTests {
     func sensitivity() {
         let key: [UInt8] = Array("a key of some length, beyond sixteen".utf8)
         let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 0x1234_5678), origin: 42)
-        let base = PartitionDigest.fingerprint(key: key.span.bytes, version: version)
+        let base = PartitionDigest.fingerprint(key: key.span.bytes, version: version, secret: .zero)
         func differs(_ other: (low: UInt64, high: UInt64)) -> Bool {
             other.low != base.low && other.high != base.high
         }
@@ -63,15 +65,32 @@ struct PartitionDigestTests {
             var changed = key
             changed[bit / 8] ^= 1 << (bit % 8)
             #expect(
-                differs(PartitionDigest.fingerprint(key: changed.span.bytes, version: version)))
+                differs(
+                    PartitionDigest.fingerprint(
+                        key: changed.span.bytes, version: version, secret: .zero)))
         }
         for bit in 0..<64 as Range<UInt64> {
             let clock = HybridTimestamp(rawValue: version.clock.rawValue ^ 1 << bit)
             let later = GrepvineVersion(clock: clock, origin: version.origin)
             let other = GrepvineVersion(clock: version.clock, origin: version.origin ^ 1 << bit)
-            #expect(differs(PartitionDigest.fingerprint(key: key.span.bytes, version: later)))
-            #expect(differs(PartitionDigest.fingerprint(key: key.span.bytes, version: other)))
+            #expect(
+                differs(
+                    PartitionDigest.fingerprint(key: key.span.bytes, version: later, secret: .zero))
+            )
+            #expect(
+                differs(
+                    PartitionDigest.fingerprint(key: key.span.bytes, version: other, secret: .zero))
+            )
         }
+    }
+
+    @Test("a fingerprint depends on the cluster's secret")
+    func secret() {
+        let (key, version) = Self.records[0]
+        let fingerprints = [SipHash.Key.zero, SipHash.Key(low: 1, high: 0)].map {
+            PartitionDigest.fingerprint(key: key.bytes.span.bytes, version: version, secret: $0)
+        }
+        #expect(fingerprints[0] != fingerprints[1])
     }
 
     @Test("a fingerprint is the same on every machine and in every release")
@@ -79,8 +98,8 @@ struct PartitionDigestTests {
         let version = GrepvineVersion(
             clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9)
         let fingerprint = PartitionDigest.fingerprint(
-            key: Array("grepvine".utf8).span.bytes, version: version)
-        #expect(fingerprint.low == 0xea16_9d9f_1cd4_b49a)
-        #expect(fingerprint.high == 0xd360_3135_dc94_657c)
+            key: Array("grepvine".utf8).span.bytes, version: version, secret: .zero)
+        #expect(fingerprint.low == 0x0cfe_cdfc_1d2e_6145)
+        #expect(fingerprint.high == 0xe5ab_f2cd_647d_54fe)
     }
 }

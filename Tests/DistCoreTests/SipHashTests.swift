@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("SipHash-2-4 with 128 bits")
+@Suite("SipHash")
 struct SipHashTests {
     /// Test vectors of the reference implementation: key 00 01 … 0f, input 00 01 … of each length.
     static let vectors: [(length: Int, hash: String)] = [
@@ -20,6 +20,19 @@ struct SipHashTests {
             (byte < 16 ? "0" : "") + String(byte, radix: 16)
         }.joined()
         #expect(text == vector.hash)
+    }
+
+    /// The hashes of the bytes 00 01 … that CPython 3.11 computes with `PYTHONHASHSEED=0`.
+    static let shortVectors: [(length: Int, hash: UInt64)] = [
+        (1, 0x68a9_1412_8e01_e473), (7, 0x2f09_8ab0_c751_325a), (8, 0xead4_11e6_7ebe_2eea),
+        (15, 0xf30e_b725_bb91_c9ea), (16, 0x8972_1884_33a5_c5b7), (33, 0x7fb7_1d24_dfa4_c9f6),
+    ]
+
+    @Test("SipHash-1-3 agrees with another implementation", arguments: shortVectors)
+    func fewerRounds(_ vector: (length: Int, hash: UInt64)) {
+        let bytes = (0..<vector.length).map { UInt8($0) }
+        let hash = SipHash13(bytes.span.bytes, .zero).finalized()
+        #expect(hash == vector.hash)
     }
 
     @Test("the hash depends on every input byte, the length and the key")

@@ -94,6 +94,6 @@ struct TopologyTests {
         let topology = Topology(
             cluster: "c", clusterID: id, epoch: 4, replicas: 1, members: [only],
             ownerTable: Array(repeating: 0, count: Partition.count))
-        #expect(topology?.digest == 2_281_310_773_063_525_689)
+        #expect(topology?.digest == 17_576_143_344_674_071_492)
     }
 }

@@ -58,7 +58,7 @@ struct ProtocolVersionTests {
         draft.finishPlan()
         let finished = draft.build()
         test.change { $0.adopt(finished) }
-        #expect(announced() == .topology(finished))
+        #expect(announced() == .topology(finished.withoutAccounts))
         #expect(announced() == nil)
     }
 

@@ -33,7 +33,7 @@ private struct Model {
     func digest(of partition: Partition) -> PartitionDigest {
         var digest = PartitionDigest.empty
         for record in records.values where Partition(of: record.key) == partition {
-            digest.add(key: record.key.bytes.span.bytes, version: record.version)
+            digest.add(key: record.key.bytes.span.bytes, version: record.version, secret: .zero)
         }
         return digest
     }

@@ -52,7 +52,7 @@ final class SharedNearCache: Sendable {
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
     func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion?) -> StoredEntry?? {
         key.bytes.withRawSpan { bytes in
-            let (hash, now) = (FastHash.hash(bytes, seed: seed), SystemClock.instant())
+            let (hash, now) = (FastHash.hash(bytes, secret: seed), SystemClock.instant())
             let shard = shards[Self.shardIndex(of: hash)]
             shard.lock.lock()
             defer { shard.lock.unlock() }
@@ -103,7 +103,7 @@ final class SharedNearCache: Sendable {
     }
 
     private func shardIndex(of key: GrepvineKey) -> Int {
-        Self.shardIndex(of: key.bytes.withRawSpan { FastHash.hash($0, seed: seed) })
+        Self.shardIndex(of: key.bytes.withRawSpan { FastHash.hash($0, secret: seed) })
     }
 
     private static func shardIndex(of hash: UInt64) -> Int { Int(hash >> 56) % shardCount }

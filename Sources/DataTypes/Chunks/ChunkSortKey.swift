@@ -53,11 +53,11 @@ struct NameHashSortKey: ChunkSortKey {
 
     init(number: UInt64) { self.number = number }
 
-    init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
+    init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, secret: 0) >> 16 }
 
     init(line: Range<Int>, in text: [UInt8]) {
         if let name = CollectionTextCodec.plainName(on: line, in: text) {
-            let hash = unsafe FastHash.hash(text.span.bytes.extracting(name), seed: 0)
+            let hash = unsafe FastHash.hash(text.span.bytes.extracting(name), secret: 0)
             number = hash >> 16
         } else {
             number = NameHashSortKey(CollectionTextCodec.element(text[line]).name).number

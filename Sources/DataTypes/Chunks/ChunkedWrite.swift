@@ -93,7 +93,7 @@ package enum RootRecord {
         // A line that begins where the common end does may begin there in only one record.
         end = max(0, end - 1)
         func hash(_ name: Range<Int>, in text: [UInt8]) -> UInt64 {
-            unsafe FastHash.hash(text.span.bytes.extracting(name), seed: 0)
+            unsafe FastHash.hash(text.span.bytes.extracting(name), secret: 0)
         }
         let remaining = nameRanges(in: new, from: start, to: new.count - end).map {
             hash($0, in: new)

@@ -8,7 +8,7 @@ struct ScanPosition: Hashable, Comparable {
     let number: UInt64
 
     init(of key: GrepvineKey) {
-        let hash = unsafe FastHash.hash(key.bytes.span.bytes, seed: 0) >> (64 - Self.hashBits)
+        let hash = unsafe FastHash.hash(key.bytes.span.bytes, secret: 0) >> (64 - Self.hashBits)
         number = UInt64(Partition(of: key).number) << Self.hashBits | hash
     }
 

@@ -12,28 +12,30 @@ package struct PartitionDigest: Hashable, Sendable {
 
     package static let empty = PartitionDigest()
 
-    package mutating func add(key: RawSpan, version: GrepvineVersion) {
-        add(Self.fingerprint(key: key, version: version))
+    package mutating func add(key: RawSpan, version: GrepvineVersion, secret: SipHash.Key) {
+        add(Self.fingerprint(key: key, version: version, secret: secret))
     }
 
     /// Removes a record, which must have been added before.
-    package mutating func remove(key: RawSpan, version: GrepvineVersion) {
-        remove(Self.fingerprint(key: key, version: version))
+    package mutating func remove(key: RawSpan, version: GrepvineVersion, secret: SipHash.Key) {
+        remove(Self.fingerprint(key: key, version: version, secret: secret))
     }
 
     /// Replaces one version of a key with another, hashing the key only once.
-    package mutating func replace(key: RawSpan, old: GrepvineVersion, new: GrepvineVersion) {
-        let hashes = Self.hashes(key)
-        remove(Self.fingerprint(hashes, old))
-        add(Self.fingerprint(hashes, new))
+    package mutating func replace(
+        key: RawSpan, old: GrepvineVersion, new: GrepvineVersion, secret: SipHash.Key
+    ) {
+        let state = SipHash13(key, secret, isWide: true)
+        remove(Self.fingerprint(state, old))
+        add(Self.fingerprint(state, new))
     }
 
-    /// The 128-bit hash of a (key, version) pair. The seeds are fixed, so it is the same on every
-    /// node.
-    package static func fingerprint(key: RawSpan, version: GrepvineVersion) -> (
-        low: UInt64, high: UInt64
-    ) {
-        fingerprint(hashes(key), version)
+    /// The 128-bit hash of a (key, version) pair. All members use their cluster's secret, so a
+    /// client cannot choose records whose fingerprints cancel each other.
+    package static func fingerprint(key: RawSpan, version: GrepvineVersion, secret: SipHash.Key)
+        -> (low: UInt64, high: UInt64)
+    {
+        fingerprint(SipHash13(key, secret, isWide: true), version)
     }
 
     /// Adds another digest, giving the digest of the combined contents.
@@ -58,23 +60,12 @@ package struct PartitionDigest: Hashable, Sendable {
     }
 
     @inline(__always)
-    private static func hashes(_ key: RawSpan) -> (UInt64, UInt64) {
-        (
-            FastHash.hash(key, seed: 0x243f_6a88_85a3_08d3),
-            FastHash.hash(key, seed: 0x1319_8a2e_0370_7344)
-        )
-    }
-
-    @inline(__always)
-    private static func fingerprint(
-        _ hashes: (UInt64, UInt64), _ version: GrepvineVersion
-    ) -> (low: UInt64, high: UInt64) {
-        let clock = version.clock.rawValue
-        let origin = version.origin
-        return (
-            FastHash.fold(
-                hashes.0 ^ clock, FastHash.fold(origin ^ 0xa409_3822_299f_31d0, hashes.1)),
-            FastHash.fold(hashes.1 ^ origin, FastHash.fold(clock ^ 0x082e_fa98_ec4e_6c89, hashes.0))
-        )
+    private static func fingerprint(_ key: SipHash13, _ version: GrepvineVersion)
+        -> (low: UInt64, high: UInt64)
+    {
+        var state = key
+        state.compress(version.clock.rawValue)
+        state.compress(version.origin)
+        return state.finalizedWide()
     }
 }

@@ -108,7 +108,7 @@ package struct ValueDelta: Hashable, Sendable {
         self.init(baseVersion: version, baseHash: Self.hash(of: base), encoded: delta.encoded)
     }
 
-    package static func hash(of base: RawSpan) -> UInt64 { FastHash.hash(base, seed: 0) }
+    package static func hash(of base: RawSpan) -> UInt64 { FastHash.hash(base, secret: 0) }
 
     /// Returns the value; nil if `base` is another record or the delta is malformed.
     package func applied(to base: Record) -> [UInt8]? {
@@ -174,7 +174,7 @@ private struct LineAligner {
         offset = lineEnd(in: text, from: lineStart)
         let end = min(text.byteCount, max(offset, lineStart + Self.minMatchLength))
         let line = text.extracting(lineStart..<end)
-        let slot = Int(FastHash.hash(line, seed: 0) % UInt64(Self.slotCount))
+        let slot = Int(FastHash.hash(line, secret: 0) % UInt64(Self.slotCount))
         let candidate = Int(seen[(1 - side) * Self.slotCount + slot])
         if candidate >= start.other,
             line.commonPrefixLength(with: other.extracting(candidate...)) == line.byteCount

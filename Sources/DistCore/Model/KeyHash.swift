@@ -30,21 +30,13 @@ package enum FastHash {
         return product.high ^ product.low
     }
 
-    /// Returns a hash for which some inputs collide whatever the seed is.
-    package static func hash(_ bytes: RawSpan, seed: UInt64) -> UInt64 {
-        hash(bytes, seed: seed, mask: second)
-    }
-
     /// Returns a hash whose collisions depend on the secret. It enters both factors of each
     /// product, in different forms, so that an input can neither zero a factor nor swap the two.
+    /// Whoever knows the secret can compute collisions (docs/design/storage.md).
     package static func hash(_ bytes: RawSpan, secret: UInt64) -> UInt64 {
-        hash(bytes, seed: secret, mask: second ^ fold(secret, third))
-    }
-
-    @inline(__always)
-    private static func hash(_ bytes: RawSpan, seed: UInt64, mask: UInt64) -> UInt64 {
+        let mask = second ^ fold(secret, third)
         let count = bytes.byteCount
-        var state = seed ^ first
+        var state = secret ^ first
         var offset = 0
         while count - offset > 16 {
             state = fold(word(bytes, offset) ^ mask, word(bytes, offset + 8) ^ state)

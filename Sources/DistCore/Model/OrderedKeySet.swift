@@ -22,20 +22,20 @@ package struct OrderedKeySet: Sendable {
 
     package func position(of key: GrepvineKey) -> Int? {
         guard positions.isEmpty else { return positions[key] }
-        return key.bytes.withRawSpan { search($0, FastHash.hash($0, seed: 0)) }
+        return key.bytes.withRawSpan { search($0, FastHash.hash($0, secret: 0)) }
     }
 
     package func position(ofName name: ArraySlice<UInt8>) -> Int? {
         guard positions.isEmpty else { return positions[GrepvineKey(Array(name))] }
         // Safe: every byte of a `UInt8` is initialised.
         let bytes = unsafe name.span.bytes
-        return search(bytes, FastHash.hash(bytes, seed: 0))
+        return search(bytes, FastHash.hash(bytes, secret: 0))
     }
 
     /// Appends a key. Returns false if the set has it already.
     @discardableResult
     package mutating func insert(_ key: GrepvineKey) -> Bool {
-        let hash = key.bytes.withRawSpan { FastHash.hash($0, seed: 0) }
+        let hash = key.bytes.withRawSpan { FastHash.hash($0, secret: 0) }
         let known = positions.isEmpty ? key.bytes.withRawSpan { search($0, hash) } : positions[key]
         guard known == nil else { return false }
         members.append((key, hash))

@@ -16,7 +16,7 @@ package struct Witness: Hashable, Sendable {
     }
 
     package init(of value: RawSpan) {
-        self.init(length: value.byteCount, fingerprint: FastHash.hash(value, seed: 0))
+        self.init(length: value.byteCount, fingerprint: FastHash.hash(value, secret: 0))
     }
 
     /// Decodes `size` bytes.

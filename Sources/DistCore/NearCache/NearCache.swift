@@ -214,6 +214,6 @@ package struct NearCache: Sendable {
     }
 
     package func hash(of key: GrepvineKey) -> UInt64 {
-        key.bytes.withRawSpan { FastHash.hash($0, seed: seed) }
+        key.bytes.withRawSpan { FastHash.hash($0, secret: seed) }
     }
 }

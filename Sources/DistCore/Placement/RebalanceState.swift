@@ -72,11 +72,14 @@ package struct ClusterSettings: Hashable, Sendable {
     /// The prefix rules as `PrefixRule.encoded` gives them, by prefix in hexadecimal. Clients
     /// receive these only in a `TopologyReport`.
     package var rules: [String: String]
+    /// The key of the partition digests, which the founder draws. Clients never receive it.
+    package var digestSecret: SipHash.Key
 
     package init(
         version: UInt64 = 0, values: [String: String] = [:], accounts: [String: String] = [:],
-        rules: [String: String] = [:]
+        rules: [String: String] = [:], digestSecret: SipHash.Key = .zero
     ) {
+        self.digestSecret = digestSecret
         (self.version, self.values, self.accounts, self.rules) = (version, values, accounts, rules)
     }
 }
@@ -125,5 +128,6 @@ extension RebalanceState: WireValue {
 
 extension ClusterSettings: WireStruct {
     package static let layout = WireLayout(
-        Self.init(version:values:accounts:rules:), \.version, \.values, \.accounts, \.rules)
+        Self.init(version:values:accounts:rules:digestSecret:), \.version, \.values, \.accounts,
+        \.rules, \.digestSecret)
 }

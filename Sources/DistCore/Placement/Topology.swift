@@ -50,8 +50,9 @@ package struct Topology: Hashable, Sendable {
     package var withoutAccountsAndRules: Topology { removingAccounts(keepingRules: [:]) }
 
     private func removingAccounts(keepingRules rules: [String: String]) -> Topology {
-        guard !settings.accounts.isEmpty || settings.rules != rules else { return self }
         var copy = self
+        copy.settings.digestSecret = .zero
+        guard !settings.accounts.isEmpty || settings.rules != rules else { return copy }
         (copy.settings.accounts, copy.settings.rules) = ([:], rules)
         copy.digest = copy.computeDigest()
         return copy
@@ -113,9 +114,12 @@ package struct Topology: Hashable, Sendable {
                 member.bootEpoch, member.weight, member.state.rawValue)
         }
         owners.write(to: &writer)
+        // The secret never changes, and clients can see this digest.
+        var settings = settings
+        settings.digestSecret = .zero
         settings.write(to: &writer)
         rebalance.write(to: &writer)
-        return writer.bytes.withRawSpan { FastHash.hash($0, seed: 0xc0ac_29b7_c97c_50dd) }
+        return writer.bytes.withRawSpan { FastHash.hash($0, secret: 0xc0ac_29b7_c97c_50dd) }
     }
 }
 

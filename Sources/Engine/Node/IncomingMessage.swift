@@ -97,7 +97,8 @@ struct IncomingMessage {
             let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
             node.greps.handleGrepOpen(
                 try decode(), request, from: sender, epoch: epoch, budget: budget, context, replica)
-        case .grepNext: node.greps.handleGrepNext(try decode(), request, from: sender, context)
+        case .grepNext:
+            node.greps.handleGrepNext(try decode(), request, from: sender, context, replica)
         case .grepCancel: node.greps.handleGrepCancel(request, from: sender, context)
         case .grepBatch:
             node.greps.handleGrepBatch(

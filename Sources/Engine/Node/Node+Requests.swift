@@ -25,7 +25,7 @@ extension Node {
         if id.origin == .client || id.origin == .ingest { context.hotKeys.record(key) }
         if case .trackedGet = request { tracker.open(id.session, nil, context) }
         var id = id
-        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
+        id.keyOrderTicket = context.replies.order.queueID(of: id.session, key)
         guard
             context.replies.order.admit(
                 id.keyOrderTicket, request, id, as: command, deadline: end,
@@ -281,20 +281,17 @@ extension Node {
     /// Whether a request for the key would start immediately, because the connection has no earlier
     /// request for it in flight.
     package func isKeyIdle(_ key: UnsafeRawBufferPointer, for session: UInt64) -> Bool {
-        context.replies.order.isIdle(PerKeySequencer.queueID(of: session, key.bytes))
+        context.replies.order.isIdle(context.replies.order.queueID(of: session, key.bytes))
     }
 
-    /// Estimates the bytes that a request holds until its reply is sent; nil if the request
-    /// involves no value.
-    package func expectedBytes(_ request: Request) -> Int? {
+    /// Estimates the stored bytes that a request reads for its reply; nil if the request involves no
+    /// value.
+    package func expectedReplyBytes(to request: Request) -> Int? {
         switch request {
-        case .set(_, let value, _, _, _, _): value.count
-        case .ingest(let batch): batch.documents.size
-        case .commands(let commands, _): commands.reduce(0) { $0 + $1.size }
+        case .set, .ingest, .commands: 0
         case .atomic(_, let command) where command.isCollectionRead:
-            command.size + CollectionPageRequest.maxPageSize
-        case .atomic(let key, let operation):
-            operation.size + key.bytes.withUnsafeBytes { expectedBytes($0) }
+            CollectionPageRequest.maxPageSize
+        case .atomic(let key, _): key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .get(let key, _, _, _), .delete(let key, _, _), .expire(let key, _, _),
             .trackedGet(let key, _, _):
             key.bytes.withUnsafeBytes { expectedBytes($0) }

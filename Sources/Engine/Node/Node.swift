@@ -109,7 +109,7 @@ package final class Node {
     ///
     /// - Parameters:
     ///   - state: The state persisted by the previous boot, with the boot epoch already raised.
-    ///   - seed: The seed for all of the node's randomness.
+    ///   - seed: The seed for all of the node's randomness, except its secrets.
     ///   - segmentLog: The on-disk log of the node's records; nil for an in-memory node.
     ///   - persisted: The records persisted by the previous boot.
     package init(
@@ -118,10 +118,11 @@ package final class Node {
         segmentLog: (any WriteAheadLogStorage)? = nil, persisted: PersistedLogContents? = nil
     ) {
         var generator = SeededGenerator(seed: seed)
+        let tableSecret = configuration.secret.derived(for: "tables \(generator.next())")
         // The eviction policy decides how the persisted records are loaded.
         let applied = configuration.applying(state.topology?.settings)
         let store = applied.makeStore(
-            in: state.topology, spills: segmentLog != nil, seed: generator.next())
+            in: state.topology, spills: segmentLog != nil, seed: tableSecret.low)
         let timeouts = configuration.timeouts
         formation = ClusterFormation(generator: SeededGenerator(seed: generator.next()))
         let previousBootDeadline = now.instant + timeouts.operation + timeouts.retry
@@ -137,12 +138,13 @@ package final class Node {
         gossip.addedSeeds = configuration.addedSeeds
         context = NodeContext(
             configuration: configuration, state: state, gossip: gossip, firstID: firstID, now: now)
+        context.replies.order.secret = tableSecret.high
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
         started = now.instant
         writes = WritePath(firstID: firstID)
-        atomicCommands = AtomicCommandCoordinator(seed: firstID)
+        atomicCommands = AtomicCommandCoordinator(seed: tableSecret.high)
         reads = ReadPath(firstID: firstID, now: now.instant)
-        handoff = HintedHandoff(seed: firstID)
+        handoff = HintedHandoff(seed: tableSecret.high)
         pubSub = PubSub(stream: firstID)
         antiEntropy = AntiEntropy(
             random: SeededGenerator(seed: firstID ^ 0x5eed), settings: configuration.repair,
@@ -638,6 +640,7 @@ extension Node {
         // Fast-path writes and batch frames belong to the old owners and the old epoch.
         writes.fallBack(in: changed, context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
+        replica.setDigestSecret(new.settings.digestSecret)
         formation.switchTopology(to: new, context, replica)
         // Peers get the topology before any request that was routed by it (rule M1).
         let message = TopologyMessage(new).encoded()
@@ -714,6 +717,7 @@ extension Node {
         next.effects = effects + next.effects
         (next.context.metrics, next.gossipFilter) = (context.metrics, gossipFilter)
         next.context.slice.clock = context.slice.clock
+        next.context.budget.smallBufferBytes = context.budget.smallBufferBytes
         next.pubSub.resume(next.context)
         return next
     }
@@ -754,7 +758,7 @@ extension Node {
     /// Gives up the records, and the hints and cached keys that stem from them (rule M7).
     private func forgetRecords() {
         recovery.startForLease(context, replica)
-        handoff = HintedHandoff(seed: context.nextID())
+        handoff = HintedHandoff(seed: store.configuration.seed)
         for partition in Partition.all { journalService.raiseFloor(of: partition, context) }
         tracker.invalidateAll()
     }

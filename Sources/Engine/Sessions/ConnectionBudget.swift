@@ -18,12 +18,14 @@ package struct SessionMemory {
 /// One connection's part of the `MemoryBudget`. Input is reserved before it is read. Output is
 /// counted after it has been written, because its producers have reserved it.
 package struct ConnectionBudget {
-    /// The size up to which the requests of a connection, and its replies, are not counted.
+    /// The size up to which the requests of a connection, and its replies, count only towards
+    /// `MemoryBudget.smallBufferBytes`.
     package static let allowance = 64 << 10
 
     private let session: UInt64
     private var requestBytes = 0
     private var replyBytes = 0
+    private var smallBufferBytes = 0
     /// Whether no input may be read until `NodeEffect.resume`.
     package private(set) var isWaiting = false
 
@@ -39,7 +41,9 @@ package struct ConnectionBudget {
         let needed = input.capacity(reserving: Connection.readSize) + memory.requests
         // A MULTI block or an HTTP body grows with the next read, so reserve a margin.
         let margin = memory.requests > Connection.readSize ? memory.requests / 8 : 0
-        guard !isWaiting, needed + margin > max(requestBytes, Self.allowance) else {
+        // Small requests never wait.
+        let free = context.budget.hasManyBuffers ? Connection.readSize : Self.allowance
+        guard !isWaiting, needed + margin > max(requestBytes, free) else {
             return !isWaiting
         }
         _ = context.reserve(needed + 2 * margin, for: requests, then: .effect(.resume(session)))
@@ -58,24 +62,35 @@ package struct ConnectionBudget {
         _ memory: SessionMemory, input: inout IOBuffer, output: inout IOBuffer,
         _ budget: inout MemoryBudget
     ) {
-        if requestBytes > 0 || input.capacity + memory.requests > Self.allowance {
-            countRequests(memory, &input, &budget)
+        let free = budget.hasManyBuffers ? Connection.readSize : Self.allowance
+        if requestBytes > 0 || input.capacity + memory.requests > free {
+            countRequests(memory, above: free, &input, &budget)
         }
-        if replyBytes + memory.shared > 0 || output.capacity + memory.replies > Self.allowance {
-            countReplies(memory, &output, &budget)
+        if replyBytes + memory.shared > 0 || output.capacity + memory.replies > free {
+            countReplies(memory, above: free, &output, &budget)
         }
+        let small = (requestBytes > 0 ? 0 : input.capacity) + (replyBytes > 0 ? 0 : output.capacity)
+        budget.smallBufferBytes += small - smallBufferBytes
+        smallBufferBytes = small
         output.highWaterMark =
             budget.isShort ? MemoryBudget.smallSize : IOBuffer.outputHighWaterMark
     }
 
+    /// Stops counting the small buffers of a connection that is closed.
+    package mutating func close(_ budget: inout MemoryBudget) {
+        budget.smallBufferBytes -= smallBufferBytes
+        smallBufferBytes = 0
+    }
+
     private mutating func countRequests(
-        _ memory: SessionMemory, _ input: inout IOBuffer, _ budget: inout MemoryBudget
+        _ memory: SessionMemory, above free: Int, _ input: inout IOBuffer,
+        _ budget: inout MemoryBudget
     ) {
         if budget.isShort, input.capacity > Self.allowance, input.count < input.capacity / 4 {
             input.trim()
         }
         let size = input.capacity + memory.requests
-        let counted = size > Self.allowance ? size : 0
+        let counted = size > free ? size : 0
         let isIdle = input.isEmpty && memory.requests <= Connection.readSize
         // A reservation that has just been granted exceeds the size, and must be kept.
         if counted < requestBytes, isIdle || size < requestBytes / 4 {
@@ -88,13 +103,14 @@ package struct ConnectionBudget {
     }
 
     private mutating func countReplies(
-        _ memory: SessionMemory, _ output: inout IOBuffer, _ budget: inout MemoryBudget
+        _ memory: SessionMemory, above free: Int, _ output: inout IOBuffer,
+        _ budget: inout MemoryBudget
     ) {
         // A buffer of the size that pipelines need is kept while memory is plentiful.
         let retained = budget.isShort ? Self.allowance : 2 * IOBuffer.outputHighWaterMark
         if output.capacity > retained, output.count < output.capacity / 2 { output.trim() }
         let size = output.capacity + memory.replies
-        let counted = size > Self.allowance || memory.shared > 0 ? size : 0
+        let counted = size > free || memory.shared > 0 ? size : 0
         guard counted != replyBytes else { return }
         replyBytes = counted
         budget.hold(counted, for: MemoryHolder(.replies, session: session))

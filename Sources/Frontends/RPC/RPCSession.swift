@@ -25,11 +25,10 @@ package struct RPCSession {
     package var origin: ConnectionOrigin
     package private(set) var state = State.handshake
     /// Number of client requests that have no response yet.
-    package private(set) var pendingRequests = 0
-    /// Sizes of the large values held by pending requests, by request number. `valueBytes` is their
-    /// sum.
-    private var valueSizes: [UInt64: Int] = [:]
-    private var valueBytes = 0
+    package var pendingRequests: Int { pending.count }
+    private var pending = PendingRequestSizes()
+    /// Whether the `MemoryBudget` was short when the latest request began.
+    private var isShortOfMemory = false
     package var answered = AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }
     private var timers = RPCRequestTimers()
     /// The start time of the requests that are being handled.
@@ -65,11 +64,8 @@ package struct RPCSession {
     private static let maxHelloSize = 8 << 10
     /// Reading from a client pauses when it has this many pending requests.
     static let maxPendingRequests = 4096
-    /// Reading from a client pauses when its pending requests hold this many bytes of values.
+    /// Reading from a client pauses when its pending requests and their replies have this size.
     private static let maxPendingBytes = 16 << 20
-    /// Values below this size do not count towards `maxPendingBytes`, because `maxPendingRequests`
-    /// already bounds their total size.
-    private static let minTrackedValueSize = 4 << 10
 
     package init(id: UInt64, address: String) {
         self.id = id
@@ -96,9 +92,20 @@ package struct RPCSession {
     /// False while back-pressure applies, while cold values are loading, and once the connection is
     /// closing.
     package var wantsInput: Bool {
-        pendingRequests < Self.maxPendingRequests && valueBytes < Self.maxPendingBytes
+        pendingRequests < Self.maxPendingRequests
+            && pending.frameBytes + pending.replyBytes < Self.maxPendingBytes
+            && !(isShortOfMemory && pending.frameBytes > MemoryBudget.largeSize)
             && !isThrottled && directRead != .waiting && state != .closing
             && !coldValueWait.isWaiting && !authorization.login.isPending
+    }
+
+    package var memory: SessionMemory { SessionMemory(requests: pending.frameBytes) }
+
+    /// Frees the memory that a client's earlier requests have needed.
+    package mutating func shrink() {
+        guard state == .client else { return }
+        decompressor = nil
+        pending.releaseSpareCapacity()
     }
 
     /// Handles complete frames from `input` until none is left or back-pressure applies.
@@ -291,9 +298,19 @@ package struct RPCSession {
         self.decompressor = decompressor
         // Shrink the buffer, so that one large body does not pin memory for the lifetime of the
         // connection.
-        defer { decompressor.shrink() }
+        defer { decompressor.shrink(keeping: state == .client ? Connection.readSize : 1 << 20) }
         do throws(DecompressionError) {
             let decompressed = try decompressor.decompress(body, limit: FrameHeader.maxFrameSize)
+            // Only the compressed size was reserved when the frame was read.
+            if state == .client, header.kind == FrameKind.request.rawValue,
+                decompressed.count > MemoryBudget.largeSize,
+                node.context.budget.isNearlyFull
+            {
+                let cause =
+                    "a request of \(decompressed.count) bytes does not fit into client-memory"
+                let failure = GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
+                return append(.failure(failure), header.requestID, node: node, output: &output)
+            }
             var header = header
             header.flags.remove(.compressed)
             // `decompressed` points into the decompressor's buffer.
@@ -342,17 +359,18 @@ package struct RPCSession {
     ) {
         let id = RequestID(session: self.id, number: header.requestID)
         let request = try? Request(decoding: body)
-        if let size = request.flatMap({ node.expectedBytes($0) }) {
-            guard node.canAcceptRequests, !mustYield(before: request, size: size, node) else {
+        let replyBytes = request.flatMap(node.expectedReplyBytes)
+        if let replyBytes {
+            guard node.canAcceptRequests,
+                !mustYield(before: request, size: body.count + replyBytes, node)
+            else {
                 isThrottled = true
                 return
             }
-            if size >= Self.minTrackedValueSize {
-                valueBytes += size - (valueSizes.updateValue(size, forKey: header.requestID) ?? 0)
-            }
         }
         hasTurn = false
-        pendingRequests += 1
+        pending.add(header.requestID, frameBytes: body.count, replyBytes: replyBytes ?? 0)
+        isShortOfMemory = node.context.budget.isShort
         guard var request else {
             let failure = GrepvineError.notApplied(
                 .badRequest, "cannot decode the request; nothing was executed")
@@ -403,13 +421,12 @@ package struct RPCSession {
         _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard !authorization.login.isPending else { return authorization.login.receive(response) }
-        pendingRequests -= 1
+        pending.remove(number)
         if let span = node.context.spans.span(of: RequestID(session: id, number: number)) {
             if let errorType = response.errorType { span.fail(errorType) }
             span.end()
         }
         timers.stop(number, response, in: &answered)
-        if !valueSizes.isEmpty { valueBytes -= valueSizes.removeValue(forKey: number) ?? 0 }
         append(response, number, node: node, output: &output)
     }
 

@@ -1397,6 +1397,7 @@ extension RedisConnection {
     package func shrink() {
         parser.shrink()
         queue.shrink()
+        scratch.shrink()
     }
 }
 

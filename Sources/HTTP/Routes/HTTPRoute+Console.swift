@@ -54,7 +54,7 @@ private enum ConsoleHandler: HTTPHandler {
         guard let bytes = files[name],
             let type = name.split(separator: ".").last.flatMap({ Self.mediaTypes[$0] })
         else { throw .notFound("the web console has no file \(name.prefix(64))") }
-        let tag = "\"\(String(FastHash.hash(bytes.span.bytes, seed: 0), radix: 16))\""
+        let tag = "\"\(String(FastHash.hash(bytes.span.bytes, secret: 0), radix: 16))\""
         // A browser validates each file before use, so it notices an upgrade of the node.
         var headers = [HTTPHeader("etag", tag), HTTPHeader("cache-control", "no-cache")]
         if name == "index.html" {

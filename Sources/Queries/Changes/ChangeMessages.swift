@@ -55,7 +55,8 @@ extension ChangeFilter {
 /// `JournalBatchMessage.progressInterval`s cancels, and subscribes again under a new ID.
 package struct JournalSubscribeMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.journalSubscribe
-    package static let layout = WireLayout(Self.init, \.filter, \.start, \.maxEntries, \.maxBytes)
+    package static let layout = WireLayout(
+        Self.init, \.filter, \.start, \.maxEntries, \.maxBytes, \.charge)
 
     enum Start: Hashable, WireValue {
         /// The end of the journal.
@@ -89,6 +90,8 @@ package struct JournalSubscribeMessage: DecodablePeerMessage, WireStruct, Equata
     var maxEntries = 1000
     /// The size of keys and lines at which a batch ends, at most 1 MiB. One entry can exceed it.
     var maxBytes = 256 << 10
+    /// The cost of the filter's grep.
+    var charge = QueryCharge()
 }
 
 /// Allows the owner to send one batch. It does so as soon as it has entries or a hole to report or

@@ -37,6 +37,8 @@ package final class CoordinatedGrep {
     var cost = SearchCost()
     /// The compiled query, until this node's own search has taken it.
     var compiled: CompiledQuery?
+    /// The cost of the query on each replica.
+    var charge = QueryCharge()
     /// The shares of `fanOut`, their searches and the merger's sources have the same indexes.
     var fanOut: PartitionFanOut
     var sources: [ReplicaSearch] = []

@@ -13,8 +13,20 @@ package struct GrepCoordinator {
         /// The coordinator, which may be this node, and its request ID for the search.
         let peer: NodeID
         let request: UInt64
-        /// The partitions that are not searched; reported with the first batch.
+        /// The coordinator's message, and the epoch in which it was sent.
+        let message: GrepOpenMessage
+        let epoch: UInt64
+        let deadline: Instant
+        /// The partitions that are searched.
+        let partitions: PartitionSet
+        /// The partitions that are not searched, and that the next batch reports.
         var skipped: SkippedPartitions
+        /// The partitions that were reported as having witnesses.
+        var witnessed: PartitionSet
+        /// The position of the last hit that was sent; nil before the first.
+        var lastSent: GrepPosition?
+        /// The memory that the coordinator has reserved for the next batch; nil for no limit.
+        var allowance: Int?
         var batchesSent: UInt64 = 0
         /// Whether the coordinator is waiting for a batch that the search thread has not produced
         /// yet.
@@ -25,13 +37,17 @@ package struct GrepCoordinator {
         var span: OpenSpan?
         /// The segments that the search's snapshot keeps in memory, until it has ended.
         var segments: [(serial: UInt64, bytes: Int)] = []
+        /// Set once the search has given up its snapshot of the whole store.
+        var sliced: SlicedSearch?
     }
 
     package var streams: [GrepStreamID: CoordinatedGrep] = [:]
     /// The grep and the share of each search that this node has opened or deferred.
     private var searches: [SearchID: (stream: CoordinatedGrep, index: Int)] = [:]
     package var localSearches: [LocalSearchID: LocalSearch] = [:]
-    /// The bytes of the freed segments that local searches held at the last tick.
+    /// The search of each running slice, by the ID of its task.
+    private var slices: [UInt64: LocalSearchID] = [:]
+    /// The bytes of the freed segments and slices that local searches held at the last tick.
     package private(set) var retainedBytes = 0
     private var hedging = GrepHedging()
     private var chunkPresence = ChunkPresenceCheck()
@@ -95,6 +111,8 @@ extension GrepCoordinator {
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         stream.compiled = compiled
+        stream.charge = QueryCharge(
+            user: context.budget.user(of: request.session), bytes: compiled.matcher.compiledBytes)
         stream.fanOut.witnesses.areExpected = replica.store.hasWitnesses && query.needsHolders
         // A budget applies to each node, so a grep that has one must use them all.
         if maxBytes(for: query, context) == nil {
@@ -329,6 +347,8 @@ extension GrepCoordinator {
                 partitions: share.partitions, after: after, position: stream.start,
                 query: stream.query(about: share.partitions))
             (message.allowsStale, message.allowance) = (share.attempts.allowsStale, allowance)
+            // A confirmation is short, and must not fail a grep that was admitted.
+            if stream.confirming == nil { message.charge = stream.charge }
             message.unconfirmed = stream.confirming?.filter { hit in
                 share.partitions.contains(Partition(of: hit.key))
                     && after?.precedes(hit.position(in: stream.query.order)) != false
@@ -733,26 +753,10 @@ extension GrepCoordinator {
         // Each search that was admitted may need a confirmation to finish.
         let limit = context.limits.maxConcurrentSearches
         guard localSearches.count / (message.unconfirmed == nil ? 1 : 2) < limit else {
-            context.metrics.overloaded += 1
-            context.metrics.grep.searchesRejected += 1
-            return deliver(GrepBatchMessage(state: .overloaded), of: request, to: peer, context)
+            return rejectSearch(request, of: peer, context)
         }
-        var skipped = skippedPartitions(of: message, epoch: epoch, context, replica)
-        var partitions = message.partitions
-        partitions.subtract(skipped.partitions)
-        if !message.allowsStale {
-            let incomplete = chunkPresence.incompletePartitions(
-                among: partitions, for: message.query, at: context.now.wall, in: replica.store)
-            skipped.stale.formUnion(incomplete)
-            partitions.subtract(incomplete)
-        }
-        var witnessed = replica.store.partitionsWithWitnesses
-        witnessed.formIntersection(partitions)
-        // A confirmation compares versions, for which a witness is enough.
-        if message.query.needsHolders, message.unconfirmed == nil, !message.allowsStale {
-            skipped.witnessed = witnessed
-            if message.query.consistency == .one { partitions.subtract(witnessed) }
-        }
+        var (partitions, skipped) = searchablePartitions(
+            of: message, epoch: epoch, context, replica)
         let newer = message.unconfirmed.map {
             replica.newerVersions(than: $0, in: message.query.order, skipped: &skipped, context)
         }
@@ -761,10 +765,9 @@ extension GrepCoordinator {
             let batch = GrepBatchMessage(state: .complete, skipped: skipped, hits: hits)
             return deliver(batch, of: request, to: peer, context)
         }
-        // The minimum key versions that the query requires were checked above. Removing them lets
-        // otherwise identical searches share a scan.
-        var query = message.query
-        query.atLeast = []
+        guard context.compiledQueries.admit(message.query, message.charge, &context.budget) else {
+            return rejectSearch(request, of: peer, context)
+        }
         let id = LocalSearchID(context.nextID())
         let ownGrep = peer == context.id ? searches[SearchID(request)]?.stream : nil
         let span =
@@ -773,42 +776,107 @@ extension GrepCoordinator {
             : context.keepServerSpan()
         span?.set("grepvine.partitions", partitions.count)
         localSearches[id] = LocalSearch(
-            peer: peer, request: request, skipped: skipped, lastUse: context.now.instant, span: span
+            peer: peer, request: request, message: message, epoch: epoch,
+            deadline: context.now.instant + budget,
+            partitions: partitions, skipped: skipped, witnessed: skipped.witnessed,
+            allowance: message.allowance, lastUse: context.now.instant, span: span
         )
         context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
         context.metrics.grep.searches += 1
-        var task = SearchTask(
-            id: id.number, query: query, partitions: partitions, after: message.after,
-            position: message.position, time: context.now.wall, snapshot: replica.store.snapshot(),
-            timeout: budget, maxBytes: maxBytes(for: query, context),
-            maxBatchDocuments: context.limits.searchBatchSize)
-        costlyInvariant(
-            !message.query.needsHolders || message.unconfirmed != nil || message.allowsStale
-                || task.partitions.elements.allSatisfy {
-                    skipped.witnessed.contains($0) || !replica.store.hasWitnesses(in: $0)
-                }, rule: "G6", "a search does not report a partition in which it skips witnesses")
-        task.hasCollections = replica.store.collections.count > 0
-        task.storedPartitions = replica.store.occupiedPartitionCount
-        (task.newerVersions, task.witnessedPartitions) = (newer, witnessed)
+        var task = makeTask(
+            id.number, for: message, in: partitions, of: replica.store.snapshot(),
+            reported: skipped.witnessed, timeout: budget, context, replica)
+        task.newerVersions = newer
         task.compiled = ownGrep?.compiled.take()
-        (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
-        localSearches[id]?.segments = task.snapshot.filter { !$0.isCold }
-            .map { ($0.serial, $0.tail + ($0.index?.footprint ?? 0)) }
+        task.allowance = message.allowance
+        localSearches[id]?.segments = Self.memory(of: task.snapshot)
         context.perform(.search(task))
     }
 
-    /// Closes the oldest searches if snapshots keep too many freed segments in memory (rule G3).
+    private func rejectSearch(_ request: UInt64, of peer: NodeID, _ context: NodeContext) {
+        context.metrics.overloaded += 1
+        context.metrics.grep.searchesRejected += 1
+        deliver(GrepBatchMessage(state: .overloaded), of: request, to: peer, context)
+    }
+
+    /// Divides the requested partitions into those that a snapshot can answer now, and the rest.
+    private mutating func searchablePartitions(
+        of message: GrepOpenMessage, epoch: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) -> (partitions: PartitionSet, skipped: SkippedPartitions) {
+        var skipped = skippedPartitions(of: message, epoch: epoch, context, replica)
+        var partitions = message.partitions
+        partitions.subtract(skipped.partitions)
+        guard !message.allowsStale else { return (partitions, skipped) }
+        let incomplete = chunkPresence.incompletePartitions(
+            among: partitions, for: message.query, at: context.now.wall, in: replica.store)
+        skipped.stale.formUnion(incomplete)
+        partitions.subtract(incomplete)
+        // A confirmation compares versions, for which a witness is enough.
+        if message.query.needsHolders, message.unconfirmed == nil {
+            skipped.witnessed = replica.store.partitionsWithWitnesses
+            skipped.witnessed.formIntersection(partitions)
+            if message.query.consistency == .one { partitions.subtract(skipped.witnessed) }
+        }
+        return (partitions, skipped)
+    }
+
+    /// - Parameter reported: The partitions whose witnesses the coordinator is told of.
+    private func makeTask(
+        _ id: UInt64, for message: GrepOpenMessage, in partitions: PartitionSet,
+        of snapshot: [SegmentSnapshot], reported: PartitionSet, timeout: Duration,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) -> SearchTask {
+        costlyInvariant(
+            !message.query.needsHolders || message.unconfirmed != nil || message.allowsStale
+                || partitions.elements.allSatisfy {
+                    reported.contains($0) || !replica.store.hasWitnesses(in: $0)
+                }, rule: "G6", "a search does not report a partition in which it skips witnesses")
+        // The minimum key versions that the query requires have been checked. Removing them lets
+        // otherwise identical searches share a scan.
+        var query = message.query
+        query.atLeast = []
+        var task = SearchTask(
+            id: id, query: query, partitions: partitions, after: message.after,
+            position: message.position, time: context.now.wall, snapshot: snapshot,
+            timeout: timeout, maxBytes: maxBytes(for: query, context),
+            maxBatchDocuments: context.limits.searchBatchSize)
+        task.hasCollections = replica.store.collections.count > 0
+        task.storedPartitions = replica.store.occupiedPartitionCount
+        task.witnessedPartitions = replica.store.partitionsWithWitnesses
+        task.witnessedPartitions.formIntersection(partitions)
+        task.hashSeed = replica.store.configuration.seed
+        return task
+    }
+
+    private static func memory(of snapshot: [SegmentSnapshot]) -> [(serial: UInt64, bytes: Int)] {
+        snapshot.filter { !$0.isCold }.map { ($0.serial, $0.tail + ($0.index?.footprint ?? 0)) }
+    }
+
+    /// The most memory in bytes that the snapshots of all searches may keep from being freed.
+    private func maxRetainedBytes(_ context: NodeContext) -> Int {
+        let limit = context.limits.maxRetainedBytes ?? context.limits.maxMemory ?? .max
+        return min(limit, context.memoryShare)
+    }
+
+    /// Takes the snapshots from the oldest searches if they keep too many freed segments in memory
+    /// (rule G3).
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         retainedBytes = 0
         guard !localSearches.isEmpty else { return }
-        let ownLimit = context.limits.maxRetainedBytes ?? context.limits.maxMemory ?? .max
+        let searches = localSearches.sorted { $0.key.number > $1.key.number }
+        var slicedBytes = 0
+        var freedBytes = 0
         var counted = Set(replica.store.snapshot().map(\.serial))
-        for (id, search) in localSearches.sorted(by: { $0.key.number > $1.key.number }) {
+        for (id, search) in searches {
             let freed = search.segments.filter { !counted.contains($0.serial) }
-            let total = freed.reduce(retainedBytes) { $0 + $1.bytes }
-            if total <= min(ownLimit, context.memoryShare) {
-                retainedBytes = total
+            let total = freed.reduce(freedBytes) { $0 + $1.bytes }
+            let sliceTotal = slicedBytes + (search.sliced?.bytes ?? 0)
+            if total <= maxRetainedBytes(context), sliceTotal <= context.memoryShare {
+                freedBytes = total
+                slicedBytes = sliceTotal
                 counted.formUnion(freed.map(\.serial))
+            } else if search.mayContinueInSlices {
+                continueInSlices(id, context, replica)
             } else {
                 closeSearch(id, context)
                 guard search.isBatchRequested else { continue }
@@ -816,6 +884,7 @@ extension GrepCoordinator {
                 deliver(batch, of: search.request, to: search.peer, context)
             }
         }
+        retainedBytes = freedBytes + slicedBytes
     }
 
     /// The partitions that this node declines to search for a coordinator in `epoch`.
@@ -866,7 +935,8 @@ extension GrepCoordinator {
     /// Handles a request for the next batch. Duplicate and reordered requests are recognised by the
     /// batch number, and only keep the search open.
     package mutating func handleGrepNext(
-        _ message: GrepNextMessage, _ request: UInt64, from peer: NodeID, _ context: NodeContext
+        _ message: GrepNextMessage, _ request: UInt64, from peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let id = localSearchID(of: peer, request: request) else {
             return deliver(GrepBatchMessage(state: .unavailable), of: request, to: peer, context)
@@ -876,6 +946,10 @@ extension GrepCoordinator {
             localSearches[id]?.batchesSent == message.batch
         else { return }
         localSearches[id]?.isBatchRequested = true
+        localSearches[id]?.allowance = message.allowance
+        guard localSearches[id]?.sliced == nil else {
+            return advanceSlices(of: id, context, replica)
+        }
         let next = NodeEffect.searchNext(id.number, allowance: message.allowance)
         let report = localSearches[id]?.prefetched.take()
         if report?.state.isFinal != true { context.perform(next) }
@@ -891,7 +965,12 @@ extension GrepCoordinator {
     mutating func closeSearch(_ id: LocalSearchID, _ context: NodeContext) {
         guard let search = localSearches.removeValue(forKey: id) else { return }
         search.span?.end()
-        context.perform(.searchCancel(id.number))
+        context.compiledQueries.release(
+            search.message.query, search.message.charge, &context.budget)
+        guard let sliced = search.sliced else { return context.perform(.searchCancel(id.number)) }
+        guard let task = sliced.slice?.task else { return }
+        slices[task] = nil
+        context.perform(.searchCancel(task))
     }
 
     /// Sends a batch from the search thread to the coordinator, or buffers it until the coordinator
@@ -901,8 +980,10 @@ extension GrepCoordinator {
     ) {
         recordMetrics(report, context)
         if let corrupt = report.corruptSegment { replica.salvage(corrupt, context) }
+        guard !report.isCancelled else { return }
+        if let id = slices[report.id] { return handleSlice(report, of: id, context, replica) }
         let id = LocalSearchID(report.id)
-        guard !report.isCancelled, let search = localSearches[id] else { return }
+        guard let search = localSearches[id], search.sliced == nil else { return }
         if search.isBatchRequested { return deliver(report, context) }
         localSearches[id]?.prefetched = report
         if report.state.isFinal { localSearches[id]?.segments = [] }
@@ -916,8 +997,13 @@ extension GrepCoordinator {
         localSearches[id]?.isBatchRequested = false
         localSearches[id]?.batchesSent += 1
         localSearches[id]?.skipped = SkippedPartitions()
+        if let last = report.hits.lastPosition(in: search.message.query.order) {
+            localSearches[id]?.lastSent = last
+        }
         if report.state.isFinal {
             localSearches[id] = nil
+            context.compiledQueries.release(
+                search.message.query, search.message.charge, &context.budget)
             search.span?.set("grepvine.scanned_bytes", Int(clamping: report.work.scannedBytes))
             search.span?.end(report.state.errorType)
         }
@@ -957,6 +1043,111 @@ extension GrepCoordinator {
             let retry = context.now.instant + context.timeouts.retry
             context.timers.add(.localSearch(id), due: end > context.now.instant ? end : retry)
         }
+    }
+}
+
+extension GrepCoordinator.LocalSearch {
+    /// Whether the search is worth continuing without its snapshot. One whose reader has stalled is
+    /// not; the coordinator opens it again after its last hit.
+    fileprivate var mayContinueInSlices: Bool {
+        sliced == nil && message.unconfirmed == nil && (isBatchRequested || lastSent == nil)
+    }
+}
+
+/// Local searches that run on copies of a few partitions at a time; see `SlicedSearch`.
+extension GrepCoordinator {
+    /// The most bytes that a slice copies, which takes about a millisecond.
+    private static let maxSliceBytes = 2 << 20
+    /// The most bytes of hits that a pass keeps.
+    private static let maxPassBytes = 8 << 20
+    /// The least of either, however small the limit on retained bytes is.
+    private static let minSliceBytes = 16 << 10
+    /// The time after which the coordinator learns that a pass is still running.
+    private static let sliceProgressInterval = Duration.milliseconds(250)
+
+    private mutating func continueInSlices(
+        _ id: LocalSearchID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard var search = localSearches[id] else { invariantFailure("search \(id) is unknown") }
+        context.perform(.searchCancel(id.number))
+        context.log(.debug, "search-sliced", ["coordinator": .text(context.name(of: search.peer))])
+        let passBytes = min(
+            Self.maxPassBytes, max(Self.minSliceBytes, maxRetainedBytes(context) / 4))
+        search.sliced = SlicedSearch(
+            search.message.query, in: search.partitions,
+            after: search.lastSent ?? search.message.after,
+            maxHitBytes: passBytes)
+        search.segments = []
+        search.prefetched = nil
+        localSearches[id] = search
+        advanceSlices(of: id, context, replica)
+    }
+
+    private mutating func handleSlice(
+        _ report: SearchResultBatch, of id: LocalSearchID, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        localSearches[id]?.sliced?.add(report)
+        if localSearches[id]?.sliced?.slice == nil {
+            slices[report.id] = nil
+            localSearches[id]?.segments = []
+            if !report.state.isFinal { context.perform(.searchCancel(report.id)) }
+        } else {
+            context.perform(.searchNext(report.id, allowance: nil))
+        }
+        advanceSlices(of: id, context, replica)
+    }
+
+    /// Sends the batch that the coordinator waits for, if there is one, and starts the next slice.
+    private mutating func advanceSlices(
+        of id: LocalSearchID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard let search = localSearches[id] else { invariantFailure("search \(id) is unknown") }
+        if search.isBatchRequested {
+            let batch = localSearches[id]?.sliced?.takeBatch(
+                id: id.number, maxHits: context.limits.searchBatchSize,
+                allowance: search.allowance ?? .max)
+            if let batch {
+                deliver(batch, context)
+            } else if search.lastUse + Self.sliceProgressInterval <= context.now.instant {
+                deliver(SearchResultBatch(id: id.number, state: .inProgress), context)
+            }
+        }
+        if localSearches[id]?.sliced?.needsSlice == true { startSlice(of: id, context, replica) }
+    }
+
+    private mutating func startSlice(
+        of id: LocalSearchID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard var search = localSearches[id], let sliced = search.sliced else {
+            invariantFailure("search \(id) has no slices")
+        }
+        let maxBytes = min(
+            Self.maxSliceBytes, max(Self.minSliceBytes, maxRetainedBytes(context) / 16))
+        let copy = replica.store.snapshot(of: sliced.unsearched, maxBytes: maxBytes)
+        // The partitions may have moved, or lost values to other holders, since the search began.
+        var message = search.message
+        message.partitions = PartitionSet(Array(sliced.unsearched.prefix(copy.partitionCount)))
+        message.after = sliced.after
+        var (partitions, skipped) = searchablePartitions(
+            of: message, epoch: search.epoch, context, replica)
+        skipped.witnessed.subtract(search.witnessed)
+        search.witnessed.formUnion(skipped.witnessed)
+        search.skipped.formUnion(skipped)
+        var task = makeTask(
+            context.nextID(), for: message, in: partitions, of: copy.segments,
+            reported: search.witnessed,
+            timeout: max(.zero, search.deadline - context.now.instant), context, replica)
+        task.maxBytes = task.maxBytes.map { max(0, $0 - Int(clamping: sliced.work.scannedBytes)) }
+        task.storedPartitions = max(1, copy.partitionCount)
+        message.partitions.subtract(partitions)
+        search.sliced?.beginSlice(
+            task: task.id, of: copy.partitionCount, declining: message.partitions,
+            bytes: copy.copiedBytes)
+        search.segments = copy.copiedBytes > 0 ? [] : Self.memory(of: copy.segments)
+        localSearches[id] = search
+        slices[task.id] = id
+        context.perform(.search(task))
     }
 }
 

@@ -8,7 +8,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.grepOpen
     package static let layout = WireLayout(
         Self.init, \.partitions, \.after, \.position, \.query, \.allowsStale, \.unconfirmed,
-        \.allowance)
+        \.allowance, \.charge)
 
     var partitions: PartitionSet
     var after: GrepPosition?
@@ -23,6 +23,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, WireStruct, Equatable {
     var unconfirmed: [UnconfirmedHit]?
     /// The maximum size of the first batch; nil for no limit.
     var allowance: Int?
+    var charge = QueryCharge()
 
     package var isValid: Bool { unconfirmed?.count ?? 0 <= GrepQuery.maxKeyVersions }
 }

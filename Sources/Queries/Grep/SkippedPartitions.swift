@@ -26,5 +26,12 @@ struct SkippedPartitions: Equatable, WireStruct {
         return partitions
     }
 
+    mutating func formUnion(_ other: SkippedPartitions) {
+        unavailable.formUnion(other.unavailable)
+        stale.formUnion(other.stale)
+        missingKeys += other.missingKeys
+        witnessed.formUnion(other.witnessed)
+    }
+
     var isValid: Bool { missingKeys.count <= GrepQuery.maxKeyVersions }
 }

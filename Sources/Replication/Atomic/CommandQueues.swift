@@ -94,6 +94,6 @@ struct CommandQueues {
     }
 
     private func hash(of key: GrepvineKey) -> UInt64 {
-        FastHash.hash(key.bytes.span.bytes, seed: seed)
+        FastHash.hash(key.bytes.span.bytes, secret: seed)
     }
 }

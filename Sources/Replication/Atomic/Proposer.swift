@@ -703,7 +703,7 @@ package struct Proposer {
 
     /// Writes the round's result. The new chunks of a chunked collection are written before its
     /// main record.
-    private func write(
+    private mutating func write(
         _ result: CommandQueue.Evaluation, of queue: CommandQueue, under ballot: GrepvineVersion,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -718,6 +718,9 @@ package struct Proposer {
         round.droppedChunks = root.chunksDropped(from: result.before)
         let chunks = (split?.chunks ?? []).map {
             (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))
+        }
+        if split != nil, let failure = Record.sizeFailure(of: [root] + chunks.map(\.chunk)) {
+            return abortRound(of: queue, failure, context, replica)
         }
         guard !chunks.isEmpty else { return accept(root, admission, of: queue, context, replica) }
         let writes = RoundChunkWrites(chunks, root: root, admission)

@@ -67,6 +67,12 @@ extension NodeContext {
         deadline: Instant? = nil
     ) -> Bool {
         guard let index = connectedPeer(peer) else { return false }
+        // The peer would close the link, and so fail everyone's requests.
+        guard body.count <= FrameHeader.maxBodySize else {
+            let reason = "a message of kind \(kind) has \(body.count) bytes, and was not sent"
+            warn(of: PeerWarningKey(peer: peer, name: "frame-too-large"), reason)
+            return false
+        }
         let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
         var header = header(of: kind, request: request)
         header.deadline = UInt32(clamping: remaining)

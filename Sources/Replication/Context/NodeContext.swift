@@ -68,6 +68,7 @@ package final class NodeContext {
 
     /// The most that one use may hold of the `MemoryAllowance`, whatever its own limit is.
     package private(set) var memoryShare = Int.max
+    package var compiledQueries = CompiledQueries()
 
     // Observation.
     package var metrics = NodeMetrics()

@@ -851,7 +851,7 @@ extension ReadPath {
         let source = replica.valueSource(key, hash, for: access, context)
         guard !needsProjection(command, of: hash, from: source, context) else { return false }
         var id = id
-        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
+        id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
         let level = level ?? context.configuration.readConsistency
         let end = context.operationDeadline
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }

@@ -737,7 +737,7 @@ extension WritePath {
             GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
         else { return false }
         var id = id
-        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
+        id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
         let source = RecordWriter.Source(
             key: key, version: .zero, kind: .value, expiry: expiry, contentType: contentType,

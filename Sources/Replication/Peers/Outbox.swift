@@ -45,7 +45,8 @@ package final class Outbox {
 
     @inline(__always)
     private func fits(_ size: Int) -> Bool {
-        count + FrameHeader.size + size <= limit && !(isBlocked && count >= blockedLimit)
+        size <= FrameHeader.maxBodySize && count + FrameHeader.size + size <= limit
+            && !(isBlocked && count >= blockedLimit)
     }
 
     /// Appends an item (an ID and an optional payload) to the batch frame of its kind. Items of one
@@ -63,7 +64,7 @@ package final class Outbox {
             return false
         }
         if let (open, mark) = openFrame,
-            count - mark > Self.maxBatchFrameSize
+            max(count - mark, payload.count) > Self.maxBatchFrameSize
                 || (open.kind == PeerMessageKind.promiseRelease.rawValue)
                     != (kind == .promiseRelease)
         {

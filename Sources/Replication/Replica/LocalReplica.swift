@@ -408,6 +408,8 @@ extension LocalReplica {
         recover(store.takeCorruptPartitions(), context)
     }
 
+    package func setDigestSecret(_ secret: SipHash.Key) { store.setDigestSecret(secret) }
+
     /// Verifies every record of a partition. If one was corrupt, the caller must call
     /// `markDataLost`.
     func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
@@ -1207,6 +1209,7 @@ extension NodeConfiguration {
         if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
         if let length = limits.minWitnessLength { settings.minWitnessLength = length }
         var store = RecordStore(configuration: settings)
+        if let topology { store.setDigestSecret(topology.settings.digestSecret) }
         // Eviction affects the other owners, so it waits until their settings are known.
         if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {
             store.setEvictionMode(.paused)

@@ -10,9 +10,7 @@ package struct CursorSeal {
 
     /// - Parameter purpose: The kind of cursor, so that one kind is not taken for another.
     package init(_ purpose: String, cluster: NodeID) {
-        let hash = SipHash.hash(
-            Array(purpose.utf8), SipHash.Key(low: cluster.low, high: cluster.high))
-        key = SipHash.Key(low: hash.low, high: hash.high)
+        key = SipHash.Key(low: cluster.low, high: cluster.high).derived(for: purpose)
     }
 
     package func text(of body: [UInt8]) -> String { Base64URL.encoded(body + tag(of: body)) }

@@ -27,6 +27,9 @@ package struct PerKeySequencer {
         }
     }
 
+    /// The secret of `queueID`, which the node sets before its first request.
+    package var secret: UInt64 = 0
+
     /// The requests that wait behind the one in flight for a connection and key.
     private struct RequestQueue {
         var waiting: ArraySlice<QueuedRequest> = []
@@ -47,14 +50,14 @@ package struct PerKeySequencer {
     package private(set) var bytes = 0
 
     /// Returns the queue ID for a connection and key. It is never 0.
-    package static func queueID(of session: UInt64, _ key: GrepvineKey) -> UInt64 {
+    package func queueID(of session: UInt64, _ key: GrepvineKey) -> UInt64 {
         queueID(of: session, key.bytes.span.bytes)
     }
 
-    package static func queueID(of session: UInt64, _ key: RawSpan) -> UInt64 {
-        // The seed is XORed with the key's bytes. With consecutive numbers as seeds, the similar
-        // keys of two connections would collide.
-        FastHash.hash(key, seed: session &* 0x9e37_79b9_7f4a_7c15) | 1
+    package func queueID(of session: UInt64, _ key: RawSpan) -> UInt64 {
+        // The secret is XORed with the key's bytes. With consecutive numbers as secrets, the
+        // similar keys of two connections would collide.
+        FastHash.hash(key, secret: secret ^ session &* 0x9e37_79b9_7f4a_7c15) | 1
     }
 
     /// Whether the queue has no request in flight.

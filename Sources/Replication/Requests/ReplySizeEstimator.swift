@@ -22,7 +22,8 @@ package struct ReplySizeEstimator {
         _ key: UnsafeRawBufferPointer, readBy session: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        guard context.replies.order.isIdle(PerKeySequencer.queueID(of: session, key.bytes)) else {
+        guard context.replies.order.isIdle(context.replies.order.queueID(of: session, key.bytes))
+        else {
             return true
         }
         let partition = Slot(of: key.bytes).partition

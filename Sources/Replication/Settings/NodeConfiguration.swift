@@ -15,6 +15,9 @@ public struct NodeConfiguration: Sendable {
     /// The address at which peers reach this node. RPC (TCP) and gossip (UDP) use the same port.
     /// Default: `127.0.0.1:7946`.
     package var address = GrepvineAddress(host: "127.0.0.1", port: 7946)
+    /// The source of the node's hash secrets. The runtime takes it from the operating system. It is
+    /// independent of the node's seed, which clients can infer from IDs.
+    package var secret = SipHash.Key.zero
     /// The Redis port advertised to peers and clients; 0 for none. The server sets it to the port
     /// that it listens on.
     package var respPort: UInt16 = 0

@@ -171,7 +171,7 @@ package struct ClusterFormation {
     private static func digest(of seeds: [GrepvineAddress]) -> UInt64 {
         guard !seeds.isEmpty else { return 0 }
         let text = Array(Set(seeds.map(\.description)).sorted().joined(separator: ",").utf8)
-        return FastHash.hash(text.span.bytes, seed: 0) | 1
+        return FastHash.hash(text.span.bytes, secret: 0) | 1
     }
 
     /// Hashes sorted node IDs to a non-zero value.
@@ -190,8 +190,9 @@ package struct ClusterFormation {
             .reduce(context.configuration.replicas, max)
         // Without the flags of all members, the rebalancer adds the settings later.
         let flags = members.compactMap { context.flagValues(of: $0.id) }
-        let settings =
+        var settings =
             flags.count == members.count ? ClusterSettings(flags: flags) : ClusterSettings()
+        settings.digestSecret = context.configuration.secret.derived(for: "digests")
         let topology = Topology.initial(
             cluster: context.configuration.cluster, clusterID: clusterID, members: members,
             replicas: replicas, settings: settings)

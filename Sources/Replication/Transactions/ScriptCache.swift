@@ -19,7 +19,8 @@ package struct ScriptCache {
 
     /// Returns the cached copy of a script that a client has sent, after adding it if it is new.
     package mutating func source(_ text: UnsafeRawBufferPointer) -> [UInt8] {
-        let hash = FastHash.hash(text.bytes, seed: 0)
+        // A collision only displaces an entry.
+        let hash = FastHash.hash(text.bytes, secret: 0)
         let script = Array(text)
         if let known = byHash[hash], known == script { return known }
         let digest = add(script)

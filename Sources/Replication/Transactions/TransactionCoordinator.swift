@@ -787,6 +787,9 @@ extension TransactionCoordinator {
             let failure = Self.tooLarge(changes.writes.batchSize, limit: RecordStore.maxBatchSize)
             return conclude(run, failure, context, replica)
         }
+        if let failure = Record.sizeFailure(of: [records, changes.writes.chunks].joined()) {
+            return conclude(run, failure, context, replica)
+        }
         // A value that is no longer than a compressed one can still take more memory.
         if replica.store.isOvercommitted, records.contains(where: { $0.kind == .value }) {
             changes.writes.admission = .ordinary

@@ -155,7 +155,7 @@ package struct CountTable {
 
     private func slot(for value: UnsafeRawBufferPointer) -> Int {
         var slot =
-            Int(truncatingIfNeeded: FastHash.hash(value.bytes, seed: seed)) & (slots.count - 1)
+            Int(truncatingIfNeeded: FastHash.hash(value.bytes, secret: seed)) & (slots.count - 1)
         while slots[slot] != 0, !isValue(value, of: Int(slots[slot]) - 1) {
             slot = (slot + 1) & (slots.count - 1)
         }

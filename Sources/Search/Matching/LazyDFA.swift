@@ -49,6 +49,9 @@ struct LazyDFA: Sendable {
     }
 
     var cacheBytes: Int { table.count * 4 + setBytes }
+    /// The size in bytes of the table that decodes UTF-8.
+    var decoderBytes: Int { 2 * determinizer.utf8.rows.count }
+
     private var unknown: UInt32 { 0 }
     private var matched: UInt32 { UInt32(stride) }
 

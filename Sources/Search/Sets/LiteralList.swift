@@ -10,6 +10,8 @@ final class LiteralList: Sendable {
     /// The ranges in `scalars`, by their hash.
     private let literals: [UInt64: [Range<Int>]]
     private let marks: [UInt8]
+    /// The shifts that turn the hash of a prefix, and that of a window, into an index in `marks`.
+    private let shifts: Shifts
     /// Selects as many bytes of a word as the shortest literal has scalars.
     private let windowMask: UInt64
     private let options: GrepQuery.Options
@@ -21,6 +23,22 @@ final class LiteralList: Sendable {
         static let prefix: UInt8 = 2
         static let literal: UInt8 = 4
     }
+
+    private struct Shifts {
+        let prefix: UInt64
+        let window: UInt64
+
+        /// Sizes the table at 16 marks for each scalar, from 16 KiB to 2 MiB. Windows use at most
+        /// the first 256 KiB, which stay cached.
+        init(scalars: Int) {
+            let bits = min(21, max(14, Int.bitWidth - (16 * scalars).leadingZeroBitCount))
+            prefix = UInt64(64 - bits)
+            window = UInt64(64 - min(bits, 18))
+        }
+    }
+
+    /// The approximate memory of the list in bytes.
+    var footprint: Int { marks.count + 4 * scalars.count + 96 * literals.count }
 
     /// Returns nil unless the pattern has the form `a|b` or `(?:a)|(?:b)`, optionally within
     /// `^(?:…)$`, and no literal is empty.
@@ -38,14 +56,18 @@ final class LiteralList: Sendable {
             return nil
         }
         let width = ranges.reduce(8) { min($0, $1.count) }
-        var marks = [UInt8](repeating: 0, count: 1 << 21)
+        let shifts = Shifts(scalars: scalars.count)
+        self.shifts = shifts
+        var marks = [UInt8](repeating: 0, count: 1 << (64 - shifts.prefix))
         var literals = [UInt64: [Range<Int>]](minimumCapacity: ranges.count)
         for range in ranges {
             let window = scalars[range].prefix(width).reversed().reduce(0) { $0 << 8 | UInt64($1) }
-            marks[Self.slot(ofWindow: window)] |= Mark.window
+            marks[Self.slot(ofWindow: window, shifts)] |= Mark.window
             var hash: UInt64 = 1
-            for scalar in scalars[range] { marks[Self.extend(&hash, by: scalar)] |= Mark.prefix }
-            marks[Int(hash >> 43)] |= Mark.literal
+            for scalar in scalars[range] {
+                marks[Self.extend(&hash, by: scalar, shifts)] |= Mark.prefix
+            }
+            marks[Int(hash &>> shifts.prefix)] |= Mark.literal
             literals[hash, default: []].append(range)
         }
         (self.scalars, self.literals, self.marks, self.looks) = (scalars, literals, marks, looks)
@@ -83,14 +105,14 @@ final class LiteralList: Sendable {
     }
 
     /// Adds a scalar to a hash, and returns its index in `marks`.
-    private static func extend(_ hash: inout UInt64, by scalar: UInt32) -> Int {
+    private static func extend(_ hash: inout UInt64, by scalar: UInt32, _ shifts: Shifts) -> Int {
         hash = (hash ^ hash >> 32 ^ UInt64(scalar) << 1) &* 0x9e37_79b9_7f4a_7c15
-        return Int(hash >> 43)
+        return Int(hash &>> shifts.prefix)
     }
 
-    /// Windows ignore ASCII case, and use only the start of `marks`, which stays cached.
-    private static func slot(ofWindow window: UInt64) -> Int {
-        Int(((window | 0x2020_2020_2020_2020) &* 0x9e37_79b9_7f4a_7c15) >> 46)
+    /// Windows ignore ASCII case.
+    private static func slot(ofWindow window: UInt64, _ shifts: Shifts) -> Int {
+        Int(((window | 0x2020_2020_2020_2020) &* 0x9e37_79b9_7f4a_7c15) &>> shifts.window)
     }
 
     /// Returns the leftmost match from `start` on. `bytes` must consist of whole lines.
@@ -104,7 +126,9 @@ final class LiteralList: Sendable {
                 let word = unsafe bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
                 let window = word.littleEndian & windowMask
                 let isASCII = window & 0x8080_8080_8080_8080 == 0
-                if isASCII, marks[Self.slot(ofWindow: window)] & Mark.window == 0 { continue }
+                if isASCII, marks[Self.slot(ofWindow: window, shifts)] & Mark.window == 0 {
+                    continue
+                }
             }
             let end = unsafe endOfMatch(in: bytes, at: offset, &poller)
             if poller.isStopped { return nil }
@@ -119,7 +143,7 @@ final class LiteralList: Sendable {
     ) -> Int? {
         var (hash, end, best) = (UInt64(1), start, (rank: Int.max, end: Int?.none))
         while poller.shouldContinue(after: 4), let scalar = unsafe take(bytes, &end) {
-            let mark = marks[Self.extend(&hash, by: scalar)]
+            let mark = marks[Self.extend(&hash, by: scalar, shifts)]
             guard mark & Mark.prefix != 0 else { break }
             guard mark & Mark.literal != 0, unsafe isDelimited(start..<end, in: bytes) else {
                 continue

@@ -74,6 +74,7 @@ extension GrepvineServer {
         if listener === listeners.http {
             var http = HTTPSession(id: id)
             http.origin = ConnectionOrigin(address: address)
+            http.hostCheck = hostCheck(for: listener)
             return ServerSession(connection, id: id, http: http, acceptTime: now.instant)
         }
         let resp = RedisConnection(
@@ -81,6 +82,16 @@ extension GrepvineServer {
             now: now)
         resp.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
         return ServerSession(connection, id: id, resp: resp)
+    }
+
+    /// The check of `Host` headers; nil if the node has TLS or listens beyond loopback.
+    private func hostCheck(for listener: Listener) -> HostCheck? {
+        guard configuration.tls == nil,
+            (try? Socket.localAddress(of: listener.descriptor))?.address.isLoopback == true
+        else { return nil }
+        let own = node.configuration
+        return HostCheck(
+            names: [own.address.host, own.clientHost, configuration.listenHost].compactMap(\.self))
     }
 
     func handleReadiness(_ session: ServerSession, _ readiness: PollEvent) {
@@ -483,6 +494,9 @@ extension GrepvineServer {
     func countMemory(of session: ServerSession) {
         guard session.isClient else { return }
         let connection = session.connection
+        if node.context.budget.hasManyBuffers, connection.input.isEmpty, connection.output.isEmpty {
+            session.shrink()
+        }
         session.budget.update(
             session.memory, input: &connection.input, output: &connection.output,
             &node.context.budget)

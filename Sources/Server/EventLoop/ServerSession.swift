@@ -234,6 +234,7 @@ final class ServerSession {
 
     /// Releases what the protocol handler holds in the node, because the connection is closed.
     func release(node: Node) {
+        budget.close(&node.context.budget)
         resp?.discardReplies()
         http?.close(node: node)
     }
@@ -314,10 +315,11 @@ final class ServerSession {
             ?? false
     }
 
-    /// Releases the buffer memory that a burst of traffic allocated.
+    /// Frees the buffers of a client, and those that a burst of a peer's traffic has enlarged.
     func shrink() {
-        connection.shrink(keeping: ConnectionBudget.allowance / 2)
+        connection.shrink(keeping: isClient ? 0 : ConnectionBudget.allowance / 2)
         resp?.shrink()
+        rpc?.shrink()
     }
 
     var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
@@ -328,7 +330,7 @@ extension ServerSession {
     /// Whether the connection is open and its remote end is not a member.
     var isClient: Bool { !isPeer && link == nil && connection.descriptor >= 0 }
 
-    var memory: SessionMemory { resp?.memory ?? http?.memory ?? SessionMemory() }
+    var memory: SessionMemory { resp?.memory ?? rpc?.memory ?? http?.memory ?? SessionMemory() }
 
     /// Whether only the client can make the session release its memory.
     var isBlocking: Bool {

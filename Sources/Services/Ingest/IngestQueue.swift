@@ -174,7 +174,7 @@ package struct IngestQueue {
         _ replica: LocalReplica
     ) -> Bool {
         write.withUnsafeBytes { key, value in
-            let queue = PerKeySequencer.queueID(of: write.id.session, key.bytes)
+            let queue = context.replies.order.queueID(of: write.id.session, key.bytes)
             guard context.replies.order.isIdle(queue) else {
                 batches[batch].postpone(write)
                 return true

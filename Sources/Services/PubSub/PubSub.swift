@@ -61,6 +61,10 @@ package struct PubSub {
     package mutating func publish(
         _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ context: NodeContext
     ) {
+        // A transaction has checked its messages before it committed.
+        if let request, payload.count > context.limits.maxValueSize {
+            return context.reply(.failure(context.valueTooLarge(payload.count)), to: request)
+        }
         publish(Publication(channel: channel, payload: payload, request: request), context)
     }
 

@@ -265,7 +265,10 @@ extension ClusterView {
     var nextSettings: ClusterSettings {
         guard topology.settings.version > 0 else {
             let defaults = NodeConfiguration().clusterValues
-            return ClusterSettings(flags: topology.members.map { flagValues[$0.id] ?? defaults })
+            var first = ClusterSettings(
+                flags: topology.members.map { flagValues[$0.id] ?? defaults })
+            first.digestSecret = topology.settings.digestSecret
+            return first
         }
         var settings = topology.settings
         settings.version += 1

@@ -28,8 +28,6 @@ struct EvictionHistory {
     /// message.
     static let maxBuckets = 2048
 
-    private static let seed: UInt64 = 0x5333_4649_464f_0001
-
     /// Creates an empty history.
     ///
     /// - Parameter preallocate: Allocates the table now, so that the first eviction needs no
@@ -41,9 +39,10 @@ struct EvictionHistory {
 
     var bytes: Int { table?.footprint ?? 0 }
 
-    /// Returns a non-zero hash of the key that is the same on all nodes.
+    /// Returns a non-zero hash of the key that is the same on all nodes. It is needed before
+    /// the cluster's secret is known. A client would have to try 2⁶⁴ keys to get that of another.
     static func keyID(of key: UnsafeRawBufferPointer) -> UInt64 {
-        max(1, FastHash.hash(key.bytes, seed: seed))
+        max(1, SipHash13(key.bytes, .zero).finalized())
     }
 
     /// Divides the history table among the partitions that this node owns. If that set has changed,

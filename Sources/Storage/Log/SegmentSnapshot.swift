@@ -120,3 +120,22 @@ extension SerializedSearchIndex {
         filePages == 0 || grepvine_is_resident(bytes.baseAddress, bytes.count) != 0
     }
 }
+
+extension SegmentSnapshot {
+    /// Creates the snapshot of a new segment that is not part of the store; nil if it cannot be
+    /// mapped. The records have `size` bytes together.
+    init?(copying records: [RecordView], size: Int, _ dictionaries: [ValueDictionary]) {
+        guard let copy = MemorySegment(bytes: size + MemorySegment.padding, usesHugePages: false)
+        else { return nil }
+        var zoneMap = ZoneMap()
+        var tail = 0
+        for record in records {
+            (copy.base + tail).copyMemory(from: record.start, byteCount: record.size)
+            zoneMap.insert(record, at: tail)
+            tail += record.size
+        }
+        self.init(
+            segment: copy, tail: tail, dead: DeadRecordBitmap(), index: nil, serial: .max,
+            isCold: false, dictionaries: dictionaries, zoneMap: zoneMap)
+    }
+}

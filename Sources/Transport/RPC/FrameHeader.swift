@@ -41,6 +41,7 @@ package struct FrameHeader: Hashable, Sendable {
     /// The largest frame that a node accepts, in bytes: a maximum-size value plus its key and
     /// metadata.
     package static let maxFrameSize = 17 << 20
+    package static let maxBodySize = maxFrameSize - size
 
     package var kind: UInt8
     package var flags: FrameFlags

@@ -29,9 +29,9 @@ struct GrepSnapshotTests {
     }
 
     @Test(
-        "above the share, the same owner continues after its last hit on a new snapshot",
+        "above the share, the same owner continues after its last hit",
         arguments: [GrepQuery.Consistency.one, .quorum], [false, true])
-    func reopening(level: GrepQuery.Consistency, fits: Bool) {
+    func continuing(level: GrepQuery.Consistency, fits: Bool) {
         let test = cluster(owners: level == .one ? 1 : 3)
         let result = test.grep {
             $0.consistency = level
@@ -41,20 +41,46 @@ struct GrepSnapshotTests {
             #expect(fits ? retained > 1 << 20 : retained == 0)
         }
         #expect(result.isComplete && result.keys == Self.keys)
-        #expect(test.cluster.nodes[1].metrics.grep.searches == (fits ? 1 : 2))
         #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
     }
 
-    @Test("a search that is closed before its first hit is not repeated on the same owner")
-    func noProgress() {
+    private func startSlices(in test: QuorumGrepCluster) {
+        #expect(freeSegment(in: test, share: 1 << 19) == 0)
+        let searches = test.cluster.nodes[1].node.greps.localSearches.values
+        #expect(searches.map { $0.sliced != nil } == [true])
+    }
+
+    /// Adds enough matching documents for many slices, and for several passes.
+    private func fill(_ test: QuorumGrepCluster) -> [GrepvineKey] {
+        let keys = (1000..<1400).map { GrepvineKey("m\($0)") }
+        let value = "needle " + String(repeating: "x", count: 1000)
+        for key in keys { test.store(key, value, 1, on: [1]) }
+        return keys
+    }
+
+    @Test("a search that loses its snapshot before its first hit finds every document once")
+    func slices() {
         let test = cluster(owners: 1)
+        let keys = Self.keys + fill(test)
         let result = test.grep {
             $0.consistency = .one
         } afterSnapshots: {
-            #expect(freeSegment(in: test, share: 1 << 19) == 0)
+            startSlices(in: test)
         }
-        #expect(result.keys.isEmpty && !result.isComplete)
-        #expect(test.cluster.nodes[1].metrics.grep.searches == 1)
+        #expect(result.isComplete && result.keys == keys)
         #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
+    }
+
+    @Test("a count in slices adds up the groups of all of them")
+    func count() {
+        let test = cluster(owners: 1)
+        let total = Self.keys.count + fill(test).count
+        let result = test.grep {
+            $0.consistency = .one
+            $0.grouping = .total
+        } afterSnapshots: {
+            startSlices(in: test)
+        }
+        #expect(result.isComplete && result.summary?.counts.map(\.count) == [total])
     }
 }

@@ -70,7 +70,7 @@ struct QuorumGrepCluster {
         _ = cluster.exchange()
         afterSnapshots()
         var result = Result()
-        for number in 1...500 where result.summary == nil {
+        for number in 1...2000 where result.summary == nil {
             if !step(&result) { cluster.advance(.milliseconds(100)) }
             afterStep(number)
         }

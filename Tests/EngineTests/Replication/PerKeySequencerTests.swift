@@ -16,7 +16,7 @@ struct PerKeySequencerTests {
     ) -> Bool {
         guard let key = request.orderedKey else { return false }
         return sequencer.admit(
-            PerKeySequencer.queueID(of: session, key), request,
+            PerKeySequencer().queueID(of: session, key), request,
             RequestID(session: session, number: number), deadline: .distantFuture)
     }
 
@@ -30,7 +30,7 @@ struct PerKeySequencerTests {
         #expect(Self.admit(&sequencer, .get("k", nil), 5, session: 2))
         #expect(sequencer.bytes == 2)
         #expect(sequencer.takeReady(until: .distantFuture) == nil)
-        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        let queueID = PerKeySequencer().queueID(of: 1, "k")
         sequencer.complete(queueID, wrote: Self.written)
         #expect(sequencer.takeReady(until: .distantFuture)?.waiting.id.number == 2)
         #expect(sequencer.bytes == 0)
@@ -50,7 +50,7 @@ struct PerKeySequencerTests {
         for number: UInt64 in 2...4 { _ = Self.admit(&sequencer, .get("k", nil), number) }
         _ = Self.admit(&sequencer, .delete("k", nil), 5)
         _ = Self.admit(&sequencer, .get("k", nil), 6)
-        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        let queueID = PerKeySequencer().queueID(of: 1, "k")
         sequencer.complete(queueID, wrote: Self.written)
         #expect(sequencer.takeReady(until: .distantFuture)?.waiting.id.number == 2)
         #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).map(\.id.number) == [3, 4])
@@ -65,7 +65,7 @@ struct PerKeySequencerTests {
         }
         _ = Self.admit(&sequencer, .get("k", nil), 301)
         _ = Self.admit(&sequencer, .atomic("k", AtomicCommand("incr")), 302)
-        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        let queueID = PerKeySequencer().queueID(of: 1, "k")
         func takeBatch() -> [UInt64] {
             let count = sequencer.batchableCommands(queueID, on: "k", NodeConfiguration()).count
             return sequencer.take(count, from: queueID).map(\.number)
@@ -92,14 +92,14 @@ struct PerKeySequencerTests {
 
     @Test("the similar keys of two connections have different queues")
     func similarKeys() {
-        let first = PerKeySequencer.queueID(of: 2, "counter:0:visits")
-        #expect(first != PerKeySequencer.queueID(of: 3, "counter:1:visits"))
+        let first = PerKeySequencer().queueID(of: 2, "counter:0:visits")
+        #expect(first != PerKeySequencer().queueID(of: 3, "counter:1:visits"))
     }
 
     @Test("a deadline starts with its request, unless the request before it has failed")
     func deadlines() {
         var sequencer = PerKeySequencer()
-        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        let queueID = PerKeySequencer().queueID(of: 1, "k")
         let (arrival, later) = (Instant(nanoseconds: 5), Instant(nanoseconds: 9))
         for number: UInt64 in 1...4 {
             _ = sequencer.admit(

@@ -90,7 +90,7 @@ extension SimulatedMachine {
         configuration.name = name
         let bytes = Array(name.utf8)
         id = NodeID(
-            high: FastHash.hash(bytes.span.bytes, seed: 1),
-            low: FastHash.hash(bytes.span.bytes, seed: 2))
+            high: FastHash.hash(bytes.span.bytes, secret: 1),
+            low: FastHash.hash(bytes.span.bytes, secret: 2))
     }
 }

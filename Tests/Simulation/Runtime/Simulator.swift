@@ -561,11 +561,12 @@ extension Simulator {
             configuration.limits.valueCompression = compressionRandom.pick(plan.compressionModes)
         }
         let seed = random.next()
+        configuration.secret = SipHash.Key(low: seed, high: ~seed)
         // On some nodes, a block of more than two commands counts as long.
         if plan.hasRandomSlices, seed % 4 == 1 {
             configuration.timeouts.briefRun = .microseconds(2)
         }
-        // Others close a search as soon as a segment of its snapshot is freed (rule G3).
+        // Others continue a search in slices as soon as a segment of its snapshot is freed (rule G3).
         if seed % 4 == 2 { configuration.limits.maxRetainedBytes = 0 }
         machine.process = SimulatedProcess(
             configuration: configuration, state: state, vault: vault, seed: seed,

@@ -14,7 +14,7 @@ struct Trace {
     }
 
     mutating func fold(_ bytes: [UInt8]) {
-        fold(FastHash.hash(bytes.span.bytes, seed: UInt64(bytes.count)))
+        fold(FastHash.hash(bytes.span.bytes, secret: UInt64(bytes.count)))
     }
 
     /// Hashes a sequence of frames. For frames that can carry an error message only the header is

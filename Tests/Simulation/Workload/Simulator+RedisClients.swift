@@ -126,7 +126,9 @@ extension Simulator {
         log { "r\(client.number) \(operation.name) ← \(Self.summary(reply))" }
         client.replyCount = 0
         if case .error(let text) = reply, let session = client.session {
-            if plan.isFaultless, client.hasReachedMember, isStayingMember(machines[session.machine])
+            // The workload renames keys that may not exist.
+            if plan.isFaultless, text != "ERR no such key", client.hasReachedMember,
+                isStayingMember(machines[session.machine])
             {
                 violations.append("redis: \(operation.name) failed without a fault (M8): \(text)")
             }

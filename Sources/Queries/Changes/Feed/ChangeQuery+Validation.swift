@@ -7,7 +7,11 @@ extension ChangeQuery {
 
     /// Returns the query as a stream runs it: with bounded batches, and with the relative age of a
     /// followed grep converted to a time. Throws for an option that has no meaning in a stream.
-    func validated(at now: GrepvineTime) throws(GrepvineError) -> ChangeQuery {
+    ///
+    /// - Parameter compiledBytes: Receives the memory that the grep takes on each replica.
+    func validated(at now: GrepvineTime, compiledBytes: inout Int) throws(GrepvineError)
+        -> ChangeQuery
+    {
         var query = self
         query.maxBatchEvents = min(max(1, maxBatchEvents), Self.batchLimits.events)
         query.maxBatchBytes = min(max(1, maxBatchBytes), Self.batchLimits.bytes)
@@ -23,7 +27,7 @@ extension ChangeQuery {
         }
         try grep.checkLimits()
         do throws(PatternError) {
-            _ = try LineMatcher(grep)
+            compiledBytes = try LineMatcher(grep).compiledBytes
         } catch {
             throw .notApplied(.badPattern, error.description)
         }

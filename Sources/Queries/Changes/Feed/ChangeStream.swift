@@ -22,6 +22,8 @@ package final class ChangeStream {
     let id: UInt64
     let session: UInt64
     let query: ChangeQuery
+    /// The cost of the query's grep on each replica.
+    var charge = QueryCharge()
     private var phase: Phase
     /// Whether the stream is in the coordinator's list of streams that have work.
     var isScheduled = false
@@ -232,7 +234,8 @@ extension ChangeStream {
         for index in sources.indices where !isStarting || sources[index].progress == nil {
             sources[index].requestBatch(
                 JournalSubscribeMessage(
-                    filter: ChangeFilter(query), start: isStarting ? .head : .oldest),
+                    filter: ChangeFilter(query), start: isStarting ? .head : .oldest, charge: charge
+                ),
                 slot: slot, freeBytes: freeBytes, context)
         }
     }
@@ -272,7 +275,9 @@ extension ChangeStream {
             guard sources[index].coverage == nil else { return }
             let name = context.name(of: envelope.sender)
             failure = GrepvineError.notApplied(
-                .overloaded, "node \(name) has too many readers of its changes")
+                .overloaded,
+                "node \(name) has too many readers of its changes, or no client-memory for their patterns"
+            )
         case .invalid:
             let name = context.name(of: envelope.sender)
             failure = GrepvineError.notApplied(.badPattern, "node \(name) cannot compile the query")
@@ -1082,7 +1087,10 @@ extension ChangeStream {
     }
 
     private var usedBytes: Int {
-        sources.reduce(queue.bytes + reads.reservedBytes + unsharedOutputBytes + sent.bytes) {
+        sources.reduce(
+            (query.grep?.pattern.utf8.count ?? 0) + queue.bytes + reads.reservedBytes
+                + unsharedOutputBytes + sent.bytes
+        ) {
             $0 + $1.reservedBytes
         }
     }

@@ -45,13 +45,15 @@ package struct FeedCoordinator {
 
     package mutating func open(_ query: ChangeQuery, _ request: RequestID, _ context: NodeContext) {
         do throws(GrepvineError) {
-            let query = try query.validated(at: context.now.wall)
+            var charge = QueryCharge(user: context.budget.user(of: request.session))
+            let query = try query.validated(at: context.now.wall, compiledBytes: &charge.bytes)
             let cursor = try cursor(of: query, context)
             try checkLimits(query.restriction, context)
             let index = slots.firstIndex { $0 == nil } ?? slots.count
             if index == slots.count { slots.append(nil) }
             let id = FeedSlot(index: index).nextID(context)
             let stream = ChangeStream(query, from: cursor, id: id, request, context)
+            stream.charge = charge
             slots[index] = stream
             count += 1
             schedule(stream)

@@ -168,6 +168,11 @@ extension JournalService {
         journal?.updateCoverage(context, replica)
         // The coordinator subscribes again, and the cluster time takes only a round trip to learn.
         guard let journal else { return reply(.closed, to: id, context) }
+        if let query = message.filter.grep,
+            !context.compiledQueries.admit(query, message.charge, &context.budget)
+        {
+            return reply(.overloaded, to: id, context)
+        }
         let subscription = JournalSubscription(id, message, now: context.now.instant)
         var offset = message.start == .head ? journal.entries.head : journal.entries.oldest
         if case .position(let position) = message.start {
@@ -206,12 +211,10 @@ extension JournalService {
 
     package mutating func cancel(_ id: JournalSubscription.ID, _ context: NodeContext) {
         guard let subscription = subscriptions.removeValue(forKey: id) else { return }
-        if subscription.filter.grep == nil {
-            router.remove(subscription)
-        } else {
-            followers.remove(subscription, context)
-            if followers.count == 0 { journal?.entries.prefilter = nil }
-        }
+        guard let query = subscription.filter.grep else { return router.remove(subscription) }
+        context.compiledQueries.release(query, subscription.charge, &context.budget)
+        followers.remove(subscription, context)
+        if followers.count == 0 { journal?.entries.prefilter = nil }
     }
 
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)

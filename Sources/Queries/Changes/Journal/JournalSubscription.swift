@@ -18,6 +18,7 @@ package final class JournalSubscription {
 
     let id: ID
     let filter: ChangeFilter
+    let charge: QueryCharge
     let maxEntries: Int
     let maxBytes: Int
     /// The time of the latest batch or credit.
@@ -38,6 +39,7 @@ package final class JournalSubscription {
     private static let progressDelay = JournalBatchMessage.progressInterval - .milliseconds(100)
 
     init(_ id: ID, _ message: JournalSubscribeMessage, now: Instant) {
+        charge = message.charge
         (self.id, filter, lastActivity) = (id, message.filter, now)
         maxEntries = min(max(1, message.maxEntries), 10_000)
         maxBytes = min(max(1, message.maxBytes), 1 << 20)

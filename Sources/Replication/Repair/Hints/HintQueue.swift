@@ -48,7 +48,7 @@ struct HintQueue {
     /// size moves the key to the end of the queue.
     mutating func add(_ record: RecordView, missedAt: Instant) {
         oldest = min(oldest ?? missedAt, missedAt)
-        let (hash, size) = (FastHash.hash(record.key.bytes, seed: seed), record.size)
+        let (hash, size) = (FastHash.hash(record.key.bytes, secret: seed), record.size)
         defer {
             costlyInvariant(
                 queuedOffset(of: record.key, hash).map { withRecord(at: $0) { $0.version } }
@@ -70,7 +70,7 @@ struct HintQueue {
     /// Prefetches one access of `add`, assuming that the key is in the first slot that it probes.
     func prefetch(_ access: Access, for record: RecordView) {
         guard count > 0 else { return }
-        let hash = FastHash.hash(record.key.bytes, seed: seed)
+        let hash = FastHash.hash(record.key.bytes, secret: seed)
         let home = Int(truncatingIfNeeded: hash) & (slots.count - 1)
         switch access {
         case .slot: slots.withUnsafeBytes { $0.prefetch(at: home * MemoryLayout<Slot>.stride) }
@@ -127,7 +127,7 @@ struct HintQueue {
             let current = offset
             offset += withRecord(at: current) { record in
                 if isLatest(record, at: current) {
-                    next.append(record, FastHash.hash(record.key.bytes, seed: seed))
+                    next.append(record, FastHash.hash(record.key.bytes, secret: seed))
                 }
                 return record.size
             }
@@ -136,7 +136,7 @@ struct HintQueue {
     }
 
     private func isLatest(_ record: RecordView, at offset: Int) -> Bool {
-        queuedOffset(of: record.key, FastHash.hash(record.key.bytes, seed: seed)) == offset
+        queuedOffset(of: record.key, FastHash.hash(record.key.bytes, secret: seed)) == offset
     }
 
     private func queuedOffset(of key: UnsafeRawBufferPointer, _ hash: UInt64) -> Int? {

@@ -70,7 +70,7 @@ extension LocalReplica {
         let (partition, limit) = (request.partition, pageBytes(for: request, context))
         let known = Set(request.fingerprints ?? [])
         func isKnown(_ record: RecordView) -> Bool {
-            !known.isEmpty && known.contains(RecoveryPullMessage.fingerprint(of: record))
+            !known.isEmpty && known.contains(store.name(of: record))
         }
         if store.hasColdValues {
             // Prefetch the page's cold values, so that the disk reads run in parallel.
@@ -136,7 +136,7 @@ extension LocalReplica {
     func fingerprints(of partition: Partition) -> [UInt64] {
         var fingerprints: [UInt64] = []
         store.forEachRecord(in: partition) {
-            fingerprints.append(RecoveryPullMessage.fingerprint(of: $0))
+            fingerprints.append(store.name(of: $0))
         }
         // The order of the records differs between processes.
         return Array(fingerprints.sorted().prefix(RecoveryPullMessage.maxFingerprints))

@@ -42,11 +42,6 @@ package struct RecoveryPullMessage: DecodablePeerMessage, WireStruct, Equatable 
     }
 
     static let maxFingerprints = 1 << 20
-
-    /// A hash of the record's key and version.
-    static func fingerprint(of record: RecordView) -> UInt64 {
-        SketchEntryHasher.of(key: record.key.bytes, version: record.version, salt: 0)
-    }
 }
 
 /// The eviction history of one partition: key hashes, each with the timestamp up to which that key

@@ -57,6 +57,8 @@ package struct MemoryBudget {
 
     package let limit: Int
     package let shared = SharedPayloads()
+    /// The total size of the connections' small buffers, which have no holders.
+    package var smallBufferBytes = 0
     /// The number of reservations that have had to wait.
     package private(set) var delays: UInt64 = 0
     /// The size from which a reservation may have to wait.
@@ -81,6 +83,9 @@ package struct MemoryBudget {
 
     /// Whether buffers should be kept as small as possible.
     package var isShort: Bool { total.bytes >= userLimit }
+    /// Whether the small buffers have used up their part, so that a connection must free its own
+    /// when they are empty, and is charged for the others.
+    package var hasManyBuffers: Bool { smallBufferBytes > limit / 8 }
     /// Whether only the part for small requests is left.
     package var isNearlyFull: Bool { total.bytes >= largeLimit }
 
