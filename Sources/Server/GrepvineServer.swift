@@ -76,6 +76,8 @@ public final class GrepvineServer: @unchecked Sendable {
     private var restEnd = Instant.start
     var eviction = ClientEviction()
     var nextMemoryCheck = Instant.start
+    /// The number of connections with TLS, as of the last periodic tasks.
+    var encryptedSessionCount = 0
     /// The subscribers whose socket buffers have been enlarged.
     var enlargedSockets: Set<UInt64> = []
     var sessions: [UInt64: ServerSession] = [:]

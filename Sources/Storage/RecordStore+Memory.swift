@@ -11,7 +11,7 @@ extension RecordStore {
     private var indexBytes: Int { tableBytes + searchIndexBudget() }
     private var tableBytes: Int {
         index.bytes + evictor.history.bytes + evictor.ghosts.bytes
-            + dictionaries.statistics.dictionaryBytes
+            + dictionaries.statistics.dictionaryBytes + yieldedBytes
     }
 
     /// Returns the bytes that live records and indexes may use under a memory limit.

@@ -16,6 +16,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     private(set) var index: KeyIndex
     private(set) var segments: SegmentTable
     private(set) var counters = RecordCounters()
+    /// The part of the memory limit that the store leaves to the rest of the process. It counts as
+    /// used, like the store's own tables.
+    package var yieldedBytes = 0
     private(set) var compactor = CompactionState()
     private var fullCompaction = FullCompaction()
     private var compressor = CompressionState()

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineStorage
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -14,7 +15,7 @@ struct ClientLimitTests {
     @Test("a pending RPC request counts with its whole frame, even under a repeated ID")
     func pendingRequests() {
         var sizes = PendingRequestSizes()
-        for _ in 0..<3 { sizes.add(7, frameBytes: 60_000, replyBytes: 0) }
+        for bytes in [10, 60_000, 60_000] { sizes.add(7, frameBytes: bytes, replyBytes: 0) }
         sizes.remove(7)
         #expect(sizes.frameBytes >= 120_000)
         sizes.remove(7)
@@ -36,6 +37,20 @@ struct ClientLimitTests {
         #expect(budget.smallBufferBytes + budget.bytes == 100 * (32 << 10))
         for index in connections.indices { connections[index].close(&budget) }
         #expect(budget.smallBufferBytes == 0)
+    }
+
+    @Test("in a container, the store yields to many connections until they close")
+    func connectionState() {
+        let test = TestNode {
+            $0.limits.maxMemory = 256 << 20
+            $0.limits.maxTotalMemory = 448 << 20
+        }
+        let yielded = [1000, 5000, 9000, 0].map { count in
+            test.node.context.metrics.openConnections = count
+            for _ in 0..<200 { test.node.shareMemory(peerBuffers: 0, encryptedConnections: count) }
+            return test.node.replica.store.statistics.allocatedBytes >> 20
+        }
+        #expect(yielded.map { $0 - yielded[0] } == [0, 60, 128, 0])
     }
 
     @Test("a user's compiled queries are limited, and leave room for another user's")

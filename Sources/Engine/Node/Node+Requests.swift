@@ -325,8 +325,15 @@ extension Node {
     /// Divides what the store and the clients leave of the `MemoryAllowance` among the other uses.
     ///
     /// - Parameter peerBuffers: The bytes that the runtime holds for its connections to peers.
-    package func shareMemory(peerBuffers: Int) {
+    /// - Parameter encryptedConnections: How many of the open connections have TLS.
+    package func shareMemory(peerBuffers: Int, encryptedConnections: Int = 0) {
         guard let total = context.limits.maxTotalMemory else { return }
+        if let limit = context.limits.maxMemory {
+            let plain = max(0, context.metrics.openConnections - encryptedConnections)
+            let excess = MemoryAllowance.connectionExcess(
+                plain: plain, encrypted: encryptedConnections, of: total - limit)
+            replica.yield(excess, of: limit)
+        }
         // Clients take their memory faster than the others can shed theirs, and hold a request or
         // a reply twice while it is processed.
         let clients = 2 * max(context.budget.limit, context.budget.bytes)

@@ -39,6 +39,8 @@ package struct GrepCoordinator {
         var segments: [(serial: UInt64, bytes: Int)] = []
         /// Set once the search has given up its snapshot of the whole store.
         var sliced: SlicedSearch?
+        /// The matcher with which each slice begins.
+        var compiled: CompiledQuery?
     }
 
     package var streams: [GrepStreamID: CoordinatedGrep] = [:]
@@ -1072,13 +1074,14 @@ extension GrepCoordinator {
         context.perform(.searchCancel(id.number))
         context.log(.debug, "search-sliced", ["coordinator": .text(context.name(of: search.peer))])
         let passBytes = min(
-            Self.maxPassBytes, max(Self.minSliceBytes, maxRetainedBytes(context) / 4))
+            Self.maxPassBytes, max(Self.minSliceBytes, maxRetainedBytes(context) / 2))
         search.sliced = SlicedSearch(
             search.message.query, in: search.partitions,
             after: search.lastSent ?? search.message.after,
             maxHitBytes: passBytes)
         search.segments = []
         search.prefetched = nil
+        search.compiled = try? CompiledQuery(search.message.query)
         localSearches[id] = search
         advanceSlices(of: id, context, replica)
     }
@@ -1106,7 +1109,7 @@ extension GrepCoordinator {
         if search.isBatchRequested {
             let batch = localSearches[id]?.sliced?.takeBatch(
                 id: id.number, maxHits: context.limits.searchBatchSize,
-                allowance: search.allowance ?? .max)
+                allowance: search.allowance ?? .max, clock: context.clock.latest)
             if let batch {
                 deliver(batch, context)
             } else if search.lastUse + Self.sliceProgressInterval <= context.now.instant {
@@ -1139,6 +1142,7 @@ extension GrepCoordinator {
             reported: search.witnessed,
             timeout: max(.zero, search.deadline - context.now.instant), context, replica)
         task.maxBytes = task.maxBytes.map { max(0, $0 - Int(clamping: sliced.work.scannedBytes)) }
+        task.compiled = search.compiled
         task.storedPartitions = max(1, copy.partitionCount)
         message.partitions.subtract(partitions)
         search.sliced?.beginSlice(

@@ -32,6 +32,9 @@ struct SlicedSearch {
     private var hitBytes = 0
     /// The last position that this pass covers, once it has dropped hits.
     private var bound: GrepPosition?
+    /// In an order by the time of writing, the node's clock at the end of the first pass. Later
+    /// passes leave out newer versions, or they would follow the writers for ever.
+    private var latest: HybridTimestamp?
     /// The state in which a slice has ended the whole search.
     private var interruption: SearchState?
 
@@ -82,6 +85,7 @@ struct SlicedSearch {
         for index in report.hits.indices {
             let position = report.hits.position(at: index, in: query.order)
             guard !isBeyondBound(position) else { break }
+            if let latest, report.hits.entries[index].version.clock > latest { continue }
             while let first = hits.first, first.position.precedes(position) {
                 merged.append(hits.removeFirst())
             }
@@ -115,7 +119,10 @@ struct SlicedSearch {
     /// Returns the next batch, and begins the next pass if that is due; nil while a pass is running.
     ///
     /// - Parameter allowance: The memory that the coordinator has reserved for the batch.
-    mutating func takeBatch(id: UInt64, maxHits: Int, allowance: Int) -> SearchResultBatch? {
+    /// - Parameter clock: The node's latest timestamp.
+    mutating func takeBatch(id: UInt64, maxHits: Int, allowance: Int, clock: HybridTimestamp)
+        -> SearchResultBatch?
+    {
         guard slice == nil, unsearched.isEmpty else { return nil }
         var batch = SearchResultBatch(id: id, state: .inProgress)
         batch.isBudgetExhausted = interruption == .byteLimitReached
@@ -134,6 +141,7 @@ struct SlicedSearch {
         hits = []
         if let end = bound.take(), interruption == nil, !partitions.isEmpty {
             after = end
+            if query.order != .key, query.timeField == nil { latest = latest ?? clock }
             unsearched = partitions.elements[...]
         } else {
             batch.state = interruption ?? .complete

@@ -408,6 +408,11 @@ extension LocalReplica {
         recover(store.takeCorruptPartitions(), context)
     }
 
+    /// Moves `RecordStore.yieldedBytes` towards a target, in steps that eviction can follow.
+    package func yield(_ bytes: Int, of limit: Int) {
+        store.yieldedBytes = min(bytes, limit / 2, store.yieldedBytes + limit / 256)
+    }
+
     package func setDigestSecret(_ secret: SipHash.Key) { store.setDigestSecret(secret) }
 
     /// Verifies every record of a partition. If one was corrupt, the caller must call

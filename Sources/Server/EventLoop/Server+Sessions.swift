@@ -333,6 +333,7 @@ extension GrepvineServer {
             watchListeners(.read)
             node.handle(.dataPlane(isHealthy: true), at: now)
         }
+        encryptedSessionCount = sessions.values.count(where: \.connection.isEncrypted)
         for id in sessions.keys.sorted() {
             guard let session = sessions[id], !closeIfHandshakeTimedOut(session) else { continue }
             if closeIfLoginTimedOut(session) { continue }
@@ -530,7 +531,7 @@ extension GrepvineServer {
             let buffers = links.values.reduce(0) {
                 $0 + ($1.session?.connection.output.capacity ?? 0)
             }
-            node.shareMemory(peerBuffers: buffers)
+            node.shareMemory(peerBuffers: buffers, encryptedConnections: encryptedSessionCount)
         }
         guard node.context.budget.isShort || node.context.budget.hasWaiters else { return }
         if isDue { evictClients() }

@@ -23,6 +23,13 @@ package enum MemoryAllowance {
     /// Returns the highest default of the budget for clients, who can take three times as much.
     package static func clientMemory(of allowance: Int) -> Int { max(allowance, minBytes) / 4 }
 
+    /// Returns the bytes that the store must leave to the state of connections, which is what
+    /// exceeds half of the allowance. An idle connection was measured at 7.4 KiB, and at 31 KiB
+    /// with TLS and a client certificate.
+    package static func connectionExcess(plain: Int, encrypted: Int, of allowance: Int) -> Int {
+        max(0, plain * (8 << 10) + encrypted * (32 << 10) - max(allowance, minBytes) / 2)
+    }
+
     /// Returns the bytes by which the store's reserve may exceed its limit.
     static func storeExcess(of allowance: Int) -> Int { max(allowance, minBytes) / 8 }
 
