@@ -29,7 +29,8 @@ struct TopologySeedTests {
 
     @Test("joins and leaves without a fault fail no Redis command (M8)")
     func plannedChanges() {
-        for seed in Self.seeds(4, where: { plan, _ in plan.isFaultless }) {
+        // In the last, a node exits while its long transaction holds locks.
+        for seed in Self.seeds(4, where: { plan, _ in plan.isFaultless }) + [302_735] {
             #expect(Self.coverage(of: seed)["run without faults"] == 1)
         }
     }

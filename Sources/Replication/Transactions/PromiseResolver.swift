@@ -49,7 +49,11 @@ package struct PromiseResolver {
         _ proposer: borrowing Proposer, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let now = context.now.instant
-        active = active.filter { now < $0.value.deadline }
+        // A node that has left is removed from the peers without a `linkDown`.
+        active = active.filter { _, report in
+            now < report.deadline
+                && (report.coordinator == context.id || context.peers[report.coordinator] != nil)
+        }
         guard context.isSoleOwner || context.time.isKnown else { return }
         if nextSweep <= now { sweepCommitRecords(context, replica) }
         guard !replica.promises.isIdle else { return }
