@@ -49,7 +49,7 @@ package struct PromiseResolver {
         _ proposer: borrowing Proposer, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let now = context.now.instant
-        // A node that has left is removed from the peers without a `linkDown`.
+        // A report can arrive after its sender has left, and no `linkDown` follows then.
         active = active.filter { _, report in
             now < report.deadline
                 && (report.coordinator == context.id || context.peers[report.coordinator] != nil)
