@@ -83,7 +83,7 @@ final class TestHTTPClient {
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects {
-                if case .reply(let response, let id) = effect, id.session == 11 {
+                if case .reply(let response, let id) = effect, id.session == session.id {
                     session.deliver(response, id.number, node: test.node, output: &output)
                     hasDelivered = true
                 } else if case .log(let event) = effect, event.name == "http-request" {

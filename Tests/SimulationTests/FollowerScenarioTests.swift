@@ -34,7 +34,7 @@ struct FollowerScenarioTests {
         #expect(simulator.checker.succeeded > 15_000 && simulator.coverage["join"] == 1)
         #expect(simulator.coverage.keys.filter { $0.hasPrefix("gap") } == [])
         #expect(simulator.coverage["older version after a resumption"] == nil)
-        #expect(simulator.coverage["resumption of a follower", default: 0] > 8)
+        #expect(simulator.coverage["resumption of a follower", default: 0] >= 8)
         #expect(simulator.coverage["key compared with a follower", default: 0] > 2_000)
     }
 

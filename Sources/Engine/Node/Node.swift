@@ -335,7 +335,8 @@ package final class Node {
         case .writeFinished(let purpose, let partition, let outcome):
             deliver(outcome, in: partition, for: purpose)
         case .rewritten(let version, let original):
-            jobs.announce(RewriteTable.Rewrite(version: version, original: original), context)
+            let rewrite = RewriteTable.Rewrite(version: version, original: original)
+            jobs.announce(rewrite, context, replica)
         case .attempt where context.slice.isOver: context.postpone(event)
         case .attempt(let transaction, let id):
             transactions.run(transaction, id, context, replica)

@@ -47,6 +47,8 @@ package struct JobCoordinator {
     var compaction: CompactionAttempt?
     private var isClaiming = false
     var rewrites = RewriteTable()
+    /// The time by which a node that has started knows of unfinished jobs; nil before its first tick.
+    private var startupEnd: Instant?
     /// Whether clients have sent requests since the previous periodic check.
     private var isYielding = false
     private var clientRequestsAtLastTick: UInt64 = 0
@@ -585,6 +587,7 @@ extension JobCoordinator {
         isYielding = context.metrics.requests != clientRequestsAtLastTick
         clientRequestsAtLastTick = context.metrics.requests
         hasWitnesses = replica.store.hasWitnesses
+        startupEnd = startupEnd ?? context.operationDeadline
         guard let version = replica.store.find(JobIndex.key)?.version,
             version != seenIndexVersion
         else { return }
@@ -598,13 +601,17 @@ extension JobCoordinator {
 
     /// Sends a newly connected peer what it may have missed about unfinished jobs.
     package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
-        guard !unfinished.isEmpty else { return }
+        guard !unfinished.isEmpty || !rewrites.all.isEmpty else { return }
         _ = context.send(JobNotice(rewrites: rewrites.all), 0, to: peer)
     }
 
     /// Notifies all nodes that a key was given a new version without a change of its value.
-    package mutating func announce(_ rewrite: RewriteTable.Rewrite, _ context: NodeContext) {
-        guard isActive else { return }
+    package mutating func announce(
+        _ rewrite: RewriteTable.Rewrite, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        // A node that has restarted ends the promises in its log before it learns of the jobs.
+        let isStarting = replica.isPersistent && context.now.instant < startupEnd ?? .distantFuture
+        guard isActive || isStarting else { return }
         let notice = JobNotice(rewrites: [rewrites.insert(rewrite)])
         broadcast(notice, context)
     }
