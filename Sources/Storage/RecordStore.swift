@@ -157,41 +157,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Returns a snapshot that covers the first of `partitions`, and as many more as fit into about
-    /// `maxBytes`. Their records are copied, so the snapshot keeps no segment in memory. Only a
-    /// partition that is much larger gets an ordinary snapshot.
-    ///
-    /// - Returns: The snapshot, the number of partitions that it covers, and the bytes copied.
-    package func snapshot(of partitions: ArraySlice<Partition>, maxBytes: Int)
-        -> (segments: [SegmentSnapshot], partitionCount: Int, copiedBytes: Int)
-    {
-        var records: [RecordView] = []
-        var size = 0
-        var count = 0
-        for partition in partitions where size < maxBytes {
-            let before = (count: records.count, size: size)
-            forEachRecord(in: partition) { record in
-                guard !record.isTombstone, !record.isStub else { return }
-                records.append(record)
-                size += record.size
-            }
-            guard size <= 4 * maxBytes else {
-                guard count > 0 else { return (snapshot(), 1, 0) }
-                records.removeLast(records.count - before.count)
-                size = before.size
-                break
-            }
-            count += 1
-        }
-        // Spilled values are searched in their files, which take no memory.
-        let cold = hasColdValues ? snapshot().filter(\.isCold) : []
-        guard size > 0 else { return (cold, count, 0) }
-        guard let copy = SegmentSnapshot(copying: records, size: size, dictionaries.all) else {
-            return (snapshot(), count, 0)
-        }
-        return (cold + [copy], count, size)
-    }
-
     /// Changes the key of the digests, and computes them again. A node does so when it first learns
     /// of its cluster, and then usually has no records.
     package mutating func setDigestSecret(_ secret: SipHash.Key) {

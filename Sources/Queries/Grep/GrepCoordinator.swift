@@ -1127,13 +1127,19 @@ extension GrepCoordinator {
         }
         let maxBytes = min(
             Self.maxSliceBytes, max(Self.minSliceBytes, maxRetainedBytes(context) / 16))
-        let copy = replica.store.snapshot(of: sliced.unsearched, maxBytes: maxBytes)
+        guard
+            let copy = replica.store.slice(
+                of: sliced.unsearched, from: sliced.nextBucket, maxBytes: maxBytes)
+        else { return abandonPass(of: id, context, replica) }
         // The partitions may have moved, or lost values to other holders, since the search began.
         var message = search.message
         message.partitions = PartitionSet(Array(sliced.unsearched.prefix(copy.partitionCount)))
         message.after = sliced.after
         var (partitions, skipped) = searchablePartitions(
             of: message, epoch: search.epoch, context, replica)
+        guard sliced.nextBucket == 0 || !partitions.isEmpty else {
+            return abandonPass(of: id, context, replica)
+        }
         skipped.witnessed.subtract(search.witnessed)
         search.witnessed.formUnion(skipped.witnessed)
         search.skipped.formUnion(skipped)
@@ -1145,13 +1151,20 @@ extension GrepCoordinator {
         task.compiled = search.compiled
         task.storedPartitions = max(1, copy.partitionCount)
         message.partitions.subtract(partitions)
-        search.sliced?.beginSlice(
-            task: task.id, of: copy.partitionCount, declining: message.partitions,
-            bytes: copy.copiedBytes)
+        search.sliced?.begin(copy, task: task.id, declining: message.partitions)
         search.segments = copy.copiedBytes > 0 ? [] : Self.memory(of: copy.segments)
         localSearches[id] = search
         slices[task.id] = id
         context.perform(.search(task))
+    }
+
+    /// Ends a search that cannot finish a partition which it has begun. To decline only that
+    /// partition would count its first part twice, here and on the owner that takes over.
+    private mutating func abandonPass(
+        of id: LocalSearchID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        localSearches[id]?.sliced?.add(SearchResultBatch(id: id.number, state: .unavailable))
+        advanceSlices(of: id, context, replica)
     }
 }
 

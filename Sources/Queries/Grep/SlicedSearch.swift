@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineScan
+import GrepvineStorage
 
 /// The state of a local search that continues on a few partitions at a time, because writes have
 /// made its snapshot too expensive to keep (rule G3).
@@ -18,8 +19,10 @@ struct SlicedSearch {
 
     /// The partitions that the node has not declined.
     private var partitions: PartitionSet
-    /// The partitions that the current pass has yet to begin.
+    /// The partitions of which the current pass has yet to search all or a part.
     private(set) var unsearched: ArraySlice<Partition>
+    /// Where the next slice begins in the first of them.
+    private(set) var nextBucket = 0
     /// The position after which the current pass searches.
     private(set) var after: GrepPosition?
     /// The ID of the running slice's task, and the size of its copied records.
@@ -52,13 +55,12 @@ struct SlicedSearch {
 
     var needsSlice: Bool { slice == nil && !unsearched.isEmpty }
 
-    /// Records that a task searches the next `count` partitions, except those that were declined.
-    mutating func beginSlice(
-        task: UInt64, of count: Int, declining declined: PartitionSet, bytes: Int
-    ) {
-        unsearched = unsearched.dropFirst(count)
+    /// Records that a task searches the next slice, except the partitions that were declined.
+    mutating func begin(_ next: StoreSlice, task: UInt64, declining declined: PartitionSet) {
+        nextBucket = declined.isEmpty ? next.nextBucket : 0
+        if nextBucket == 0 { unsearched = unsearched.dropFirst(next.partitionCount) }
         partitions.subtract(declined)
-        slice = (task, bytes)
+        slice = (task, next.copiedBytes)
     }
 
     /// Adds a batch of the running slice. Afterwards `slice` is nil if no further one is needed.

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
@@ -51,8 +52,8 @@ struct GrepSnapshotTests {
     }
 
     /// Adds enough matching documents for many slices, and for several passes.
-    private func fill(_ test: QuorumGrepCluster) -> [GrepvineKey] {
-        let keys = (1000..<1400).map { GrepvineKey("m\($0)") }
+    private func fill(_ test: QuorumGrepCluster, prefix: String = "m") -> [GrepvineKey] {
+        let keys = (1000..<1400).map { GrepvineKey("\(prefix)\($0)") }
         let value = "needle " + String(repeating: "x", count: 1000)
         for key in keys { test.store(key, value, 1, on: [1]) }
         return keys
@@ -71,10 +72,36 @@ struct GrepSnapshotTests {
         #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
     }
 
-    @Test("a count in slices adds up the groups of all of them")
-    func count() {
+    @Test(
+        "a search in slices keeps no segment, and finds the records that compaction moves",
+        arguments: ["m", "{one partition}"])
+    func compaction(prefix: String) {
         let test = cluster(owners: 1)
-        let total = Self.keys.count + fill(test).count
+        let keys = Self.keys + fill(test, prefix: prefix)
+        let owner = test.cluster.nodes[1].node
+        let serials = Set(owner.replica.store.snapshot().map(\.serial))
+        let result = test.grep {
+            $0.consistency = .one
+        } afterSnapshots: {
+            startSlices(in: test)
+        } afterStep: { step in
+            #expect(owner.greps.localSearches.values.allSatisfy { $0.segments.isEmpty })
+            guard step.isMultiple(of: 5) else { return }
+            owner.withReplica { replica, context in
+                _ = replica.beginFullCompaction()
+                for _ in 0..<100 { replica.continueMaintenance(context) }
+                _ = replica.endFullCompaction()
+            }
+        }
+        #expect(result.isComplete && result.keys == keys)
+        #expect(serials.isDisjoint(with: owner.replica.store.snapshot().map(\.serial)))
+    }
+
+    @Test(
+        "a count in slices adds up the groups of all of them", arguments: ["m", "{one partition}"])
+    func count(prefix: String) {
+        let test = cluster(owners: 1)
+        let total = Self.keys.count + fill(test, prefix: prefix).count
         let result = test.grep {
             $0.consistency = .one
             $0.grouping = .total

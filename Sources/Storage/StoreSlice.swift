@@ -1,0 +1,99 @@
+package import GrepvineDistCore
+
+/// The records of a few partitions, or of a part of a large one, for a search that cannot keep a
+/// snapshot of the whole store (docs/design/grep.md).
+package struct StoreSlice {
+    package let segments: [SegmentSnapshot]
+    /// The number of partitions that it covers, of which the only one may be covered in part.
+    package let partitionCount: Int
+    /// The size of the copied records; 0 if `segments` are those of the store.
+    package let copiedBytes: Int
+    /// The bucket with which the next slice continues the partition; 0 if none is left.
+    package var nextBucket = 0
+
+    /// The number of buckets into which the hash of their keys divides a partition's documents.
+    fileprivate static let bucketCount = 4096
+}
+
+extension RecordStore {
+    /// Returns a slice that begins with the first of `partitions`, and has about `maxBytes`. Its
+    /// records are copied, so it keeps no segment in memory. Only a large partition that cannot be
+    /// divided gets an ordinary snapshot.
+    ///
+    /// - Parameter firstBucket: The `nextBucket` of the previous slice.
+    /// - Returns: Nil if the rest of a divided partition cannot be copied.
+    package func slice(of partitions: ArraySlice<Partition>, from firstBucket: Int, maxBytes: Int)
+        -> StoreSlice?
+    {
+        var records: [RecordView] = []
+        var size = 0
+        var count = 0
+        for partition in partitions where size < maxBytes {
+            let before = (count: records.count, size: size)
+            var hasStubs = false
+            forEachRecord(in: partition) { record in
+                hasStubs = hasStubs || record.isStub
+                guard !record.isTombstone, !record.isStub else { return }
+                records.append(record)
+                size += record.size
+            }
+            guard size > 4 * maxBytes || firstBucket > 0 else {
+                count += 1
+                continue
+            }
+            guard count > 0 else {
+                // A file is searched by whole partitions.
+                let part = hasStubs ? nil : part(of: records, from: firstBucket, maxBytes: maxBytes)
+                return part ?? (firstBucket == 0 ? uncopiedSlice(partitionCount: 1) : nil)
+            }
+            records.removeLast(records.count - before.count)
+            size = before.size
+            break
+        }
+        guard let copy = copy(records, size: size) else {
+            return uncopiedSlice(partitionCount: count)
+        }
+        // Spilled values are searched in their files, which take no memory.
+        let cold = hasColdValues ? snapshot().filter(\.isCold) : []
+        return StoreSlice(segments: cold + copy, partitionCount: count, copiedBytes: size)
+    }
+
+    /// Copies the next buckets of a partition's records. Returns nil instead of beginning a
+    /// partition with a bucket of more than 16 slices.
+    private func part(of records: [RecordView], from first: Int, maxBytes: Int) -> StoreSlice? {
+        let buckets = records.map { bucket(of: $0) }
+        var sizes = [Int](repeating: 0, count: StoreSlice.bucketCount)
+        for (record, bucket) in zip(records, buckets) { sizes[bucket] += record.size }
+        guard first > 0 || sizes.allSatisfy({ $0 <= 16 * maxBytes }) else { return nil }
+        // Each part visits all records of the partition, so it is as large as a slice may be.
+        var end = first
+        var size = 0
+        while end < sizes.count, size == 0 || sizes[end] == 0 || size + sizes[end] <= 4 * maxBytes {
+            size += sizes[end]
+            end += 1
+        }
+        let chosen = zip(records, buckets).filter { (first..<end).contains($1) }.map(\.0)
+        return copy(chosen, size: size).map {
+            StoreSlice(
+                segments: $0, partitionCount: 1, copiedBytes: size, nextBucket: end % sizes.count)
+        }
+    }
+
+    /// A chunk is in the bucket of its collection.
+    private func bucket(of record: RecordView) -> Int {
+        let key = record.key.bytes
+        let start = record.contentType.isChunk ? InternalKey.collectionOffset(inChunk: key) : nil
+        let name = key.extracting((start ?? 0)..<key.byteCount)
+        return Int(FastHash.hash(name, secret: configuration.seed) % UInt64(StoreSlice.bucketCount))
+    }
+
+    /// Returns nil if there is no memory for the copy.
+    private func copy(_ records: [RecordView], size: Int) -> [SegmentSnapshot]? {
+        guard size > 0 else { return [] }
+        return SegmentSnapshot(copying: records, size: size, dictionaries.all).map { [$0] }
+    }
+
+    private func uncopiedSlice(partitionCount: Int) -> StoreSlice {
+        StoreSlice(segments: snapshot(), partitionCount: partitionCount, copiedBytes: 0)
+    }
+}
