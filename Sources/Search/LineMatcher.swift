@@ -70,7 +70,7 @@ package struct LineMatcher: Sendable {
         let texts = [query.pattern, query.filter.jsonPath ?? ""] + query.filter.globs
         // Several components keep a copy of the query, or a parsed form of its texts.
         let own = finder.compiledBytes + 4 * texts.reduce(0) { $0 + $1.utf8.count }
-        return conditions.reduce(own) {
+        return conditions.reduce(own + jsonFilter.regexBytes) {
             $0 + $1.finder.compiledBytes + 4 * $1.query.pattern.utf8.count
         }
     }

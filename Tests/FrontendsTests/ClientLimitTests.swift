@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineSearch
 import GrepvineStorage
 import GrepvineTransport
 import TestSupport
@@ -39,6 +40,58 @@ struct ClientLimitTests {
         #expect(budget.smallBufferBytes == 0)
     }
 
+    @Test("what a connection holds besides its buffers uses up the same part")
+    func smallRequests() {
+        var budget = MemoryBudget(limit: 8 << 20)
+        for session in 1...100 as ClosedRange<UInt64> {
+            var connection = ConnectionBudget(session: session)
+            var input = IOBuffer()
+            var output = IOBuffer()
+            let memory = SessionMemory(requests: 40_000)
+            connection.update(memory, input: &input, output: &output, &budget)
+        }
+        #expect(budget.hasManyBuffers && budget.smallBufferBytes + budget.bytes == 100 * 40_000)
+    }
+
+    @Test("only a large request waits while connections hold the whole budget")
+    func smallRequestsNeverWait() {
+        let context = TestNode { $0.limits.maxClientMemory = 8 << 20 }.node.context
+        context.budget.smallBufferBytes = 8 << 20
+        context.budget.hold(8 << 20, for: MemoryHolder(.requests, session: 99))
+        let mayRead = [0, 100, 20_000].map { size in
+            var connection = ConnectionBudget(session: 100 + UInt64(size))
+            var input = IOBuffer()
+            input.append([UInt8](repeating: 1, count: size))
+            return connection.reserveInput(SessionMemory(requests: 512), input, context)
+        }
+        #expect(mayRead == [true, true, false])
+    }
+
+    @Test(
+        "a connection is charged for the names that its commands keep in use",
+        arguments: [
+            ["BLPOP"] + names + ["0"],
+            ["WATCH"] + names,
+            ["SUBSCRIBE"] + names,
+            ["CLIENT", "TRACKING", "ON", "BCAST"] + names.flatMap { ["PREFIX", $0] },
+        ])
+    func lastingState(command: [String]) {
+        let client = TestRedisClient(TestNode())
+        _ = client.complete(["HELLO", "3"])
+        _ = client.send(TestRedisClient.command(command))
+        #expect(client.session.memory.requests > 20_000)
+    }
+
+    private static let names = (10..<30).map { "\($0)" + String(repeating: "n", count: 1000) }
+
+    @Test("the regular expressions of a JSON path count towards the size of its query")
+    func regexesOfPath() throws {
+        var query = GrepQuery("")
+        let tests = [String](repeating: #"search(@, "\\p{L}")"#, count: 20)
+        query.filter.jsonPath = "$[?\(tests.joined(separator: " || "))]"
+        #expect(try LineMatcher(query).compiledBytes > 20 * 8000)
+    }
+
     @Test("in a container, the store yields to many connections until they close")
     func connectionState() {
         let test = TestNode {
@@ -51,6 +104,9 @@ struct ClientLimitTests {
             return test.node.replica.store.statistics.allocatedBytes >> 20
         }
         #expect(yielded.map { $0 - yielded[0] } == [0, 60, 128, 0])
+        test.node.context.budget.smallBufferBytes = 100 << 20
+        for _ in 0..<200 { test.node.shareMemory(peerBuffers: 0) }
+        #expect(test.node.replica.store.statistics.allocatedBytes >> 20 == yielded[0] + 4)
     }
 
     @Test("a user's compiled queries are limited, and leave room for another user's")

@@ -69,6 +69,43 @@ def test_stalled_clients_are_evicted_and_an_idle_one_is_not(node, read):
     assert_bounded_and_released(node)
 
 
+@pytest.mark.parametrize("request_bytes", [
+    encode("SET", "key", b"v" * 30_000)[:15_000],
+    encode("MULTI") + 4 * encode("SET", "key", b"v" * 9000),
+    encode("BLPOP", b"k" * 30_000, 0),
+], ids=["unfinished", "multi", "blocked"])
+def test_many_small_holders_are_evicted_and_a_small_request_is_served(new_cluster, request_bytes):
+    [node] = new_cluster("--client-memory", "8m").start(1)
+    with NoisyClient(node) as client:
+        client.stall(800, request_bytes)
+        wait_until("a client is evicted", lambda: node.metrics()["evicted_clients_total"])
+        assert call(node.resp, "PING") == b"PONG"
+    assert_bounded_and_released(node)
+
+
+def test_stalled_tls_handshakes_are_evicted(new_cluster, certs):
+    [node, _] = new_cluster("--client-memory", "8m", tls_dir=certs).start(2)
+    with NoisyClient(node) as client:
+        # The header of a handshake record, whose content never follows.
+        client.stall(200, bytes([22, 3, 1, 1, 0]))
+        wait_until("a client is evicted", lambda: "client-evicted" in node.log())
+        node.require("set", "key", "value", "--consistency", "all")
+
+
+def test_an_idle_connection_takes_at_most_16_kib(node):
+    commands = [("SET", "page", b"v" * 30_000), ("GET", "page")] + 50 * [("INCR", "count")]
+
+    def resident_with_more(count):
+        for _ in range(count):
+            connections.enter_context(Connection(node.resp)).pipeline(commands)
+        return node.resident_bytes()
+
+    # The first connections fill the part of the budget in which buffers are kept.
+    with contextlib.ExitStack() as connections:
+        before = resident_with_more(300)
+        assert resident_with_more(600) - before <= 600 * (16 << 10)
+
+
 def test_a_large_read_is_served_while_another_user_holds_its_share(node):
     call(node.resp, "ACL", "SETUSER", "noisy", "on", ">password", "~*", "+@read")
     with NoisyClient(node) as client:

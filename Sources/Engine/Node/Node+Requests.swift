@@ -331,7 +331,8 @@ extension Node {
         if let limit = context.limits.maxMemory {
             let plain = max(0, context.metrics.openConnections - encryptedConnections)
             let excess = MemoryAllowance.connectionExcess(
-                plain: plain, encrypted: encryptedConnections, of: total - limit)
+                plain: plain, encrypted: encryptedConnections,
+                smallBuffers: context.budget.smallBufferBytes, of: total - limit)
             replica.yield(excess, of: limit)
         }
         // Clients take their memory faster than the others can shed theirs, and hold a request or

@@ -3,7 +3,8 @@ package import GrepvineTransport
 
 /// The bytes that a protocol handler holds in addition to the buffers of its connection.
 package struct SessionMemory {
-    /// Requests that are incomplete or only partly answered.
+    /// Requests that are incomplete or only partly answered, and the state that requests have left,
+    /// such as subscriptions.
     package var requests: Int
     /// Replies that have not been copied to the output buffer yet.
     package var replies: Int
@@ -41,8 +42,9 @@ package struct ConnectionBudget {
         let needed = input.capacity(reserving: Connection.readSize) + memory.requests
         // A MULTI block or an HTTP body grows with the next read, so reserve a margin.
         let margin = memory.requests > Connection.readSize ? memory.requests / 8 : 0
-        // Small requests never wait.
-        let free = context.budget.hasManyBuffers ? Connection.readSize : Self.allowance
+        // A small request never waits, although its buffer has room for a larger one.
+        let isSmall = input.count + memory.requests <= MemoryBudget.smallSize
+        let free = context.budget.hasManyBuffers && !isSmall ? 0 : Self.allowance
         guard !isWaiting, needed + margin > max(requestBytes, free) else {
             return !isWaiting
         }
@@ -69,17 +71,21 @@ package struct ConnectionBudget {
         if replyBytes + memory.shared > 0 || output.capacity + memory.replies > free {
             countReplies(memory, above: free, &output, &budget)
         }
-        let small = (requestBytes > 0 ? 0 : input.capacity) + (replyBytes > 0 ? 0 : output.capacity)
+        let small =
+            (requestBytes > 0 ? 0 : input.capacity + memory.requests)
+            + (replyBytes > 0 ? 0 : output.capacity + memory.replies)
         budget.smallBufferBytes += small - smallBufferBytes
         smallBufferBytes = small
         output.highWaterMark =
             budget.isShort ? MemoryBudget.smallSize : IOBuffer.outputHighWaterMark
     }
 
-    /// Stops counting the small buffers of a connection that is closed.
+    /// Stops counting a connection that is closed, or has turned out to be that of a member.
     package mutating func close(_ budget: inout MemoryBudget) {
         budget.smallBufferBytes -= smallBufferBytes
-        smallBufferBytes = 0
+        budget.release(requests)
+        budget.release(MemoryHolder(.replies, session: session))
+        self = ConnectionBudget(session: session)
     }
 
     private mutating func countRequests(

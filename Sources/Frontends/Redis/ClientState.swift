@@ -23,6 +23,12 @@ struct ClientState {
     var multiState: MultiState?
     var watched: WatchState?
 
+    /// The approximate memory in bytes that the client's earlier commands keep in use.
+    var footprint: Int {
+        subscribedBytes + (multiState?.footprint ?? 0) + (watched?.footprint ?? 0)
+            + (tracking?.footprint ?? 0)
+    }
+
     /// A client that watches keys will write on the strength of its reads, so they must not miss a
     /// value whose holder cannot be reached.
     var readMode: ReadMode { watched == nil ? .value : .requiredValue }
@@ -55,4 +61,7 @@ struct WatchState {
     var bytes = 0
     /// Versions received so far, in the order of `keys`. See `GrepvineVersion.watched(hasValue:)`.
     var versions: [GrepvineVersion] = []
+
+    /// The approximate memory in bytes. Each key has an allocation and a version.
+    var footprint: Int { bytes + 80 * keys.count }
 }

@@ -37,6 +37,8 @@ package final class RedisConnection {
     private(set) var deferred = DeferredCommands()
     /// Scripts and transactions in flight, by request number.
     var transactions: [UInt64: Transaction] = [:]
+    /// The memory of the latest blocking command in bytes.
+    private var blockedBytes = 0
     /// The keys that each running scan has collected, by request number.
     private var keyCollectors: [UInt64: KeyCollector] = [:]
     var databaseFlush: DatabaseFlush?
@@ -748,6 +750,7 @@ extension RedisConnection {
                 return add(.transaction(transaction), format, size: work.size)
             }
             transactions[id.number] = transaction
+            if work.blockTimeout != nil { blockedBytes = BlockedClients.footprint(of: work) }
             queue.append(format, state.version)
             return node.run(transaction, id)
         case .flushDatabase:
@@ -1371,10 +1374,9 @@ extension RedisConnection {
 /// The memory of a connection beyond its buffers.
 extension RedisConnection {
     package var memory: SessionMemory {
-        let transaction = (state.multiState?.footprint ?? 0) + (state.watched?.bytes ?? 0)
-        return SessionMemory(
-            requests: transaction + state.subscribedBytes + queue.resultBytes
-                + parser.footprint + deferred.bytes,
+        SessionMemory(
+            requests: state.footprint + queue.resultBytes + parser.footprint + deferred.bytes
+                + (isBlocked ? blockedBytes : 0),
             replies: queue.encodedBytes + queue.heldPushes.count, shared: queue.sharedBytes)
     }
 
@@ -1392,12 +1394,14 @@ extension RedisConnection {
         queue.removeAll()
     }
 
-    /// Releases the memory that was allocated for commands with many arguments. Call this when the
-    /// connection is idle.
+    /// Releases the memory that earlier commands have needed. Call this when the buffers are empty.
     package func shrink() {
         parser.shrink()
         queue.shrink()
         scratch.shrink()
+        guard isIdle else { return }
+        readKeys = []
+        if transactions.isEmpty { transactions = [:] }
     }
 }
 

@@ -378,7 +378,7 @@ struct ReplyQueue {
     /// Frees the buffers that are not in use.
     mutating func shrink() {
         if recordCount == 0 { records = [] }
-        if isEmpty, parts.capacity > 64 { parts = [] }
+        if isEmpty { parts = [] }
     }
 }
 

@@ -26,6 +26,8 @@ struct TrackingState {
     var isOverridden = false
     /// Whether the client caches the reply to the command that is being submitted.
     var cachesReply = false
+    /// The approximate memory of the prefixes in bytes.
+    var footprint = 0
     var isRedirectBroken = false
     /// The rights under which the tracked keys were read.
     private var selectors: [Selector] = []

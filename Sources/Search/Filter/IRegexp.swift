@@ -8,6 +8,8 @@ final class IRegexp: Sendable {
 
     let syntax: RegexAST
     let positionCount: Int
+    /// The approximate memory in bytes, which grows with the ranges of the character classes.
+    let footprint: Int
     private let nfa: BitParallelNFA
 
     /// The limit on NFA positions, which bounds the work for each byte of a string.
@@ -29,6 +31,7 @@ final class IRegexp: Sendable {
                 at: 0, isOverLimit: true)
         }
         nfa = BitParallelNFA(automaton)
+        footprint = automaton.sets.reduce(2048) { $0 + 20 * $1.ranges.count }
     }
 
     func matches(_ text: UnsafeRawBufferPointer) -> Bool {

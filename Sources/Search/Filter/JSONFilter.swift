@@ -5,6 +5,8 @@ import GrepvineDocuments
 /// independently, so two predicates on an array may be satisfied by different elements.
 package struct JSONFilter: Sendable {
     let expression: JSONExpression?
+    /// The memory of the expression's regular expressions in bytes.
+    private(set) var regexBytes = 0
     private var scope = EmbeddedDocuments.Scope.encoded
     /// Whether `matcher` can evaluate all predicates. Otherwise only `JSONEvaluator` is used.
     private(set) var hasFastPath = false
@@ -47,6 +49,7 @@ package struct JSONFilter: Sendable {
         var parser = try JSONPathParser(text)
         let root = try parser.parseCondition()
         expression = root
+        regexBytes = parser.regexBytes
         requiredStrings = root.requiredStrings
         let queries = root.queries
         testsRoot = queries.contains(where: \.isRoot)

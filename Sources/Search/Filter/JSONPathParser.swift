@@ -7,6 +7,8 @@ struct JSONPathParser: ScalarParser {
     var next = 0
     private var depth = 0
     private var positions = 0
+    /// The memory of the regular expressions so far, in bytes.
+    private(set) var regexBytes = 0
     /// The number of paths outside filter selectors.
     private var pathCount = 0
     private var isInFilter = false
@@ -112,6 +114,7 @@ struct JSONPathParser: ScalarParser {
         do throws(PatternError) {
             let regex = try IRegexp(source, otherPositions: positions)
             positions += regex.positionCount
+            regexBytes += regex.footprint
             return regex
         } catch {
             throw PatternError(error.message, at: start + error.position)

@@ -104,8 +104,14 @@ extension GrepvineServer {
     }
 
     private func read(_ session: ServerSession, _ readiness: PollEvent) {
+        session.hasHadInput = true
         let outcome = reserveInput(of: session) ? session.connection.fill() : .full
-        if session.budget.isWaiting, readiness.isHungUp { return closeSession(session) }
+        // A blocked client that has gone must not be given an element.
+        if session.budget.isWaiting,
+            readiness.isHungUp || readiness.isReadClosed && session.resp?.isBlocked == true
+        {
+            return closeSession(session)
+        }
         rearmIfNeeded(session, after: outcome, of: readiness)
         if session.lingerDeadline != nil { return discardInput(outcome, of: session) }
         if session.admissionDeadline != nil, !admit(session, after: outcome) { return }
@@ -169,6 +175,7 @@ extension GrepvineServer {
             if session.connection.output.isEmpty, session.isWaiting, !session.isPaused,
                 !session.hasAnsweredRequests
             {
+                if session.resp?.isBlocked == true { countMemory(of: session) }
                 continue
             }
             // With a write-ahead log, replies are sent later in the loop iteration, so that the
@@ -187,6 +194,7 @@ extension GrepvineServer {
         if let peer = session.peer {
             guard !isPartitioned(peer) else { return closeSession(session) }
             session.isPeer = true
+            session.budget.close(&node.context.budget)
             peerSessionCount += 1
             recordArrival(of: peer, on: session)
             releaseOverflowSlot(session)
@@ -551,7 +559,7 @@ extension GrepvineServer {
                 session: $0.id,
                 bytes: node.context.budget.bytes(ofSession: $0.id) + $0.memory.shared,
                 progress: $0.connection.bytesSent &+ $0.connection.bytesReceived,
-                isBlocking: $0.isBlocking)
+                isBlocking: $0.isBlocking(node.context.budget))
         }
         let budget = node.context.budget
         if eviction.evict(among: clients, budget, at: now.instant, close: evict) {

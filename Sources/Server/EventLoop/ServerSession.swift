@@ -59,6 +59,8 @@ final class ServerSession {
     var stalledOutput: (since: Instant, bytes: UInt64)?
     /// When the TLS handshake times out. While it is set, no input reaches the protocol handler.
     var admissionDeadline: Instant?
+    /// Whether there has been input to read, which begins a TLS handshake if one is offered.
+    var hasHadInput = false
     /// When the connection is closed unless it has logged in.
     var loginDeadline: Instant?
     /// The ID by which a client in this process refers to the connection.
@@ -330,14 +332,33 @@ extension ServerSession {
     /// Whether the connection is open and its remote end is not a member.
     var isClient: Bool { !isPeer && link == nil && connection.descriptor >= 0 }
 
-    var memory: SessionMemory { resp?.memory ?? rpc?.memory ?? http?.memory ?? SessionMemory() }
+    var memory: SessionMemory {
+        var memory = resp?.memory ?? rpc?.memory ?? http?.memory ?? SessionMemory()
+        memory.requests += tlsBytes
+        return memory
+    }
+
+    /// The memory of a TLS handshake in bytes. One that stalls in a large message was measured at
+    /// 95 KiB.
+    private static let handshakeBytes = 128 << 10
+
+    /// The memory that OpenSSL keeps until the client sends more. A handshake that waits for its
+    /// reservation has not begun.
+    private var tlsBytes: Int {
+        guard connection.isNegotiating else {
+            return connection.hasPartialRecord ? Connection.readSize : 0
+        }
+        return hasHadInput && !budget.isWaiting ? Self.handshakeBytes : 0
+    }
 
     /// Whether only the client can make the session release its memory.
-    var isBlocking: Bool {
+    func isBlocking(_ shared: MemoryBudget) -> Bool {
         if stalledOutput != nil || awaitsClient { return true }
-        // An idle client can hold an open MULTI block.
-        return resp?.isIdle == true && !isPaused && !budget.isWaiting
-            && memory.requests >= MemoryBudget.largeSize
+        guard !isPaused, !budget.isWaiting else { return false }
+        if tlsBytes > 0, !isWaiting { return true }
+        // A client can keep a MULTI block, subscriptions or a blocking command for ever.
+        return (resp?.isIdle == true || resp?.isBlocked == true)
+            && memory.requests >= shared.minLargeSize
     }
 
     /// Handles `NodeEffect.resume`.

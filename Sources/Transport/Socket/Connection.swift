@@ -258,6 +258,8 @@ extension Connection {
     package var isEncrypted: Bool { tls?.isEstablished ?? false }
     /// Whether `flush` has something to send. Check after `fill`, which may complete the handshake.
     package var needsFlush: Bool { tls?.hasBacklog == true || !output.isEmpty && !isNegotiating }
+    /// Whether a TLS record has arrived in part, and is not in `input` yet.
+    package var hasPartialRecord: Bool { tls?.hasPartialRecord == true }
     /// The common name in the peer's verified certificate, if it presented one.
     package var peerName: String? { isEncrypted ? tls?.peerName : nil }
     /// When the peer's certificate expires, in seconds since 1970.

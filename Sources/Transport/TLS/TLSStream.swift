@@ -44,6 +44,8 @@ final class TLSStream {
 
     var mayHaveMoreInput: Bool { socket.pointee.mayHaveMoreInput }
     var hasBacklog: Bool { !socket.pointee.backlog.isEmpty }
+    /// Whether OpenSSL has a part of a record, and therefore keeps its buffer.
+    var hasPartialRecord: Bool { SSL_has_pending(ssl) == 1 }
 
     /// Reads about `size` bytes at most from the socket, and decrypts every complete record. None
     /// stays inside OpenSSL, where the poller could not see it.

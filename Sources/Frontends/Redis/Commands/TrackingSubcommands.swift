@@ -125,6 +125,7 @@ enum TrackingSubcommands {
             tracking.options.skipsOwnWrites = flags.contains("NOLOOP")
             if isBroadcast {
                 tracking.options.prefixes = try addingPrefixes(to: old?.options.prefixes ?? [])
+                tracking.footprint = tracking.options.prefixes.reduce(0) { $0 + $1.count + 64 }
             }
             return tracking
         }

@@ -26,8 +26,13 @@ package enum MemoryAllowance {
     /// Returns the bytes that the store must leave to the state of connections, which is what
     /// exceeds half of the allowance. An idle connection was measured at 7.4 KiB, and at 31 KiB
     /// with TLS and a client certificate.
-    package static func connectionExcess(plain: Int, encrypted: Int, of allowance: Int) -> Int {
-        max(0, plain * (8 << 10) + encrypted * (32 << 10) - max(allowance, minBytes) / 2)
+    ///
+    /// - Parameter smallBuffers: The bytes that connections hold without a reservation.
+    package static func connectionExcess(
+        plain: Int, encrypted: Int, smallBuffers: Int, of allowance: Int
+    ) -> Int {
+        let bytes = plain * (8 << 10) + encrypted * (32 << 10) + smallBuffers
+        return max(0, bytes - max(allowance, minBytes) / 2)
     }
 
     /// Returns the bytes by which the store's reserve may exceed its limit.

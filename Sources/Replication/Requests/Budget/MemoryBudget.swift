@@ -57,7 +57,7 @@ package struct MemoryBudget {
 
     package let limit: Int
     package let shared = SharedPayloads()
-    /// The total size of the connections' small buffers, which have no holders.
+    /// The total size of the connections' small buffers and requests, which have no holders.
     package var smallBufferBytes = 0
     /// The number of reservations that have had to wait.
     package private(set) var delays: UInt64 = 0
