@@ -62,6 +62,7 @@ public final class GrepvineClient: Sendable {
     ///   called before, `notRunning` if the client was shut down, or `unavailable` if its thread or
     ///   event loop fails.
     public func run() async throws {
+        defer { keepCallerIsolation() }
         let lifecycle = lifecycle
         guard lifecycle.beginRun() else {
             throw GrepvineError.notApplied(.alreadyRunning, "run() can be called only once")
@@ -204,6 +205,7 @@ extension GrepvineClient {
 
     /// Sleeps for a random time of up to 2^`exponent` milliseconds, and at most 512 milliseconds.
     func backOff(_ exponent: Int) async throws {
+        defer { keepCallerIsolation() }
         let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(512))
         try await Task.sleep(for: backoff.delay(doublings: exponent).jittered(by: 1))
     }
@@ -247,6 +249,7 @@ extension GrepvineClient {
     @inline(__always)
     func waitUntilComplete(_ call: PendingCall) async {
         guard !call.isComplete else { return }
+        defer { keepCallerIsolation() }
         await withTaskCancellationHandler {
             await call.waitUntilComplete()
         } onCancel: {

@@ -94,6 +94,7 @@ public final class GrepvineTestCluster: Sendable {
     /// - Throws: `timedOut` with the condition that was not met, the fatal error that stopped a
     ///   node, or `CancellationError` if the task is cancelled.
     public func waitUntilStable(timeout: Duration = .seconds(60)) async throws {
+        defer { keepCallerIsolation() }
         let start = SystemClock.instant()
         while let obstacle = try await obstacle() {
             guard SystemClock.instant() - start < timeout else {

@@ -113,6 +113,7 @@ final class TestNodes: @unchecked Sendable {
 
     /// Applies `action` to the running nodes among `numbers`, and waits until they have stopped.
     func end(_ numbers: [Int], by action: (GrepvineServer) -> Void) async throws {
+        defer { keepCallerIsolation() }
         let ending = try numbers.map(node)
         for instance in ending where instance.task != nil { action(instance.server) }
         var outcome = Result<Void, any Error>.success(())

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 
 /// A Pub/Sub message.
 public struct GrepvineMessage: Hashable, Sendable {
@@ -125,8 +126,9 @@ extension GrepvineClient {
     private func subscribe(_ request: SubscriptionRequest) async throws -> Subscription {
         try Task.checkCancellation()
         return try await observe(.subscribe) {
+            defer { keepCallerIsolation() }
             // Cancellation must not abandon the reply, without which the stream cannot be closed.
-            try await Task { try await Subscription(self, request) }.value
+            return try await Task { try await Subscription(self, request) }.value
         }
     }
 }

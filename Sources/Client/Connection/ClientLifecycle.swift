@@ -89,7 +89,8 @@ final class ClientLifecycle: @unchecked Sendable {
     /// Waits until the dispatcher has ended. Returns the failure that ended it, or nil after
     /// `stop`.
     func wait() async -> GrepvineError? {
-        await withCheckedContinuation { waiter in
+        defer { keepCallerIsolation() }
+        return await withCheckedContinuation { waiter in
             let outcome = lock.withLock { () -> GrepvineError?? in
                 if case .ended(let failure) = state { return .some(failure) }
                 waiters.append(waiter)

@@ -102,6 +102,7 @@ extension GrepvineClient {
         async throws -> Value
     {
         guard instruments != nil else { return try await body() }
+        defer { keepCallerIsolation() }
         return try await ObservedOperation.$current.withValue(operation) { try await body() }
     }
 }

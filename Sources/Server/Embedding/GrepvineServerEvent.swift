@@ -1,5 +1,6 @@
 public import GrepvineDistCore
 import GrepvineEngine
+import GrepvineTransport
 
 /// A change in an embedded node's readiness or in its view of the cluster.
 @nonexhaustive public enum GrepvineServerEvent: Hashable, Sendable {
@@ -62,6 +63,7 @@ public struct GrepvineServerEvents: AsyncSequence, Sendable {
         ///
         /// - Throws: `CancellationError` if the task is cancelled.
         public mutating func next() async throws -> GrepvineServerEvent? {
+            defer { keepCallerIsolation() }
             try Task.checkCancellation()
             while pending.isEmpty {
                 let status = await statuses.next(isolation: #isolation)

@@ -40,6 +40,7 @@ extension GrepvineServer {
     /// - Throws: `already-running` if the server has already been run, or `unavailable` if its
     ///   thread cannot be created or the node stops because of a fatal error.
     public func run() async throws {
+        defer { keepCallerIsolation() }
         guard lifecycle.begin() else {
             throw GrepvineError.notApplied(
                 .alreadyRunning, "the server has already been run; create a new one")
@@ -74,6 +75,7 @@ extension GrepvineServer {
     /// - Throws: `CancellationError` if the task is cancelled, `not-ready` if the node stops first,
     ///   or `timedOut` with the reason why the node is not ready.
     public func whenReady(timeout: Duration? = nil) async throws {
+        defer { keepCallerIsolation() }
         let start = SystemClock.instant()
         try Task.checkCancellation()
         while let reason = notReadyReason {
@@ -104,6 +106,7 @@ extension GrepvineServer {
     func perform<Value: Sendable>(
         _ work: @escaping @Sendable (GrepvineServer, CheckedContinuation<Value, any Error>) -> Void
     ) async throws -> Value {
+        defer { keepCallerIsolation() }
         guard lifecycle.hasStarted else {
             throw GrepvineError.notApplied(
                 .notRunning, "the node is not running; call run() or use withServer")
@@ -148,6 +151,7 @@ extension GrepvineError {
 public func withServer<Value>(
     _ configuration: GrepvineServerConfiguration, _ body: (GrepvineServer) async throws -> Value
 ) async throws -> Value {
+    defer { keepCallerIsolation() }
     let server = try GrepvineServer(configuration)
     let running = Task { try await server.run() }
     do {
