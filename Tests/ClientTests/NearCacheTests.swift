@@ -33,8 +33,11 @@ extension FakeNode {
         return try #require(all.filter { condition($0.request) }.dropFirst(count - 1).first)
     }
 
-    fileprivate func poll(after sequence: UInt64) async throws -> ReceivedRequest {
-        try await request(1) { $0 == .invalidations(after: sequence) }
+    fileprivate func poll(_ count: Int = 1, after sequence: UInt64) async throws -> ReceivedRequest
+    {
+        try await request(count) {
+            if case .invalidations(sequence, _) = $0 { true } else { false }
+        }
     }
 }
 
@@ -224,7 +227,7 @@ struct NearCacheTests {
             }
             try await eventually { client.nearCacheStatistics?.entries == 0 }
             try await client.hit("k")
-            _ = try await node.request(2) { $0 == .invalidations(after: 0) }
+            _ = try await node.poll(2, after: 0)
         }
     }
 

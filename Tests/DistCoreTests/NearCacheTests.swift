@@ -246,4 +246,31 @@ struct NearCacheTests {
         #expect(NearCacheEffect(.flush) == .writesAnyKey)
         #expect(NearCacheEffect(.topology) == nil)
     }
+
+    @Test("a connection's poll gets up to three hits of each of its values, once (E2)")
+    func reportedHits() {
+        var fixture = Fixture()
+        fixture.fill("hot", entry(1))
+        fixture.fill("idle", entry(1))
+        fixture.fill("absent", nil)
+        fixture.fill("elsewhere", entry(1), on: 2)
+        for _ in 0..<5 { _ = fixture.hits("hot", "absent", "elsewhere") }
+        #expect(fixture.cache.takeHits(on: 1) == ["hot", "hot", "hot"])
+        #expect(fixture.cache.takeHits(on: 1).isEmpty)
+        _ = fixture.hits("hot")
+        #expect(fixture.cache.takeHits(on: 1) == ["hot"])
+    }
+
+    @Test(
+        "the hits for a poll are bounded in number and in bytes",
+        arguments: [(4, NearCache.maxHits), (1024, 4)])
+    func boundedHits(keyLength: Int, count: Int) {
+        var fixture = Fixture()
+        for number in 0..<200 {
+            let key = GrepvineKey(Array(repeating: UInt8(number), count: keyLength))
+            fixture.fill(key, entry(1))
+            _ = fixture.hits(key)
+        }
+        #expect(fixture.cache.takeHits(on: 1).count == count)
+    }
 }

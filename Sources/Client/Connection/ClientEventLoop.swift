@@ -340,8 +340,8 @@ extension ClientEventLoop {
     /// served. The output buffer may exceed its limit by this one frame.
     private func poll(on link: NodeLink) {
         lastRequestID += 1
-        guard let connection = link.connection,
-            let request = link.tracking?.poll.begin(request: lastRequestID, at: now)
+        guard let connection = link.connection, let hits = nearCache?.takeHits(on: link.token),
+            let request = link.tracking?.poll.begin(request: lastRequestID, hits: hits, at: now)
         else { return }
         let header = FrameHeader(
             kind: FrameKind.request.rawValue, requestID: lastRequestID, epoch: topology?.epoch ?? 0)

@@ -12,7 +12,8 @@ final class SharedNearCache: Sendable {
         init(_ cache: NearCache) { self.cache = cache }
     }
 
-    private static let shardCount = 16
+    /// 16 shards, whose hits together fit into one poll.
+    private static let shardCount = InvalidationPoll.maxHits / NearCache.maxHits
 
     private let shards: [Shard]
     private let prefixes: [[UInt8]]
@@ -90,6 +91,13 @@ final class SharedNearCache: Sendable {
             part.keys = keys[index]
             cache.apply(part, from: connection)
         }
+    }
+
+    /// Returns the hits for a connection's next poll; see `NearCache.takeHits`.
+    func takeHits(on connection: UInt64) -> [GrepvineKey] {
+        var hits: [GrepvineKey] = []
+        forEachShard { cache, _ in hits += cache.takeHits(on: connection) }
+        return hits
     }
 
     func disconnect(_ connection: UInt64) {

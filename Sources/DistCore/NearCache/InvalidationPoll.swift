@@ -8,6 +8,9 @@ package struct InvalidationPoll: Sendable {
         package var currentAt: Instant
     }
 
+    /// The maximum number of hits that one poll reports.
+    package static let maxHits = 2048
+
     /// The number of the request that awaits its response, if any.
     package private(set) var request: UInt64?
     package private(set) var sentAt = Instant.start
@@ -17,9 +20,12 @@ package struct InvalidationPoll: Sendable {
 
     /// Returns the next poll, which replaces any outstanding one. `now` must not be later than the
     /// moment at which it is sent.
-    package mutating func begin(request: UInt64, at now: Instant) -> Request {
-        (self.request, sentAt) = (request, now)
-        return .invalidations(after: sequence)
+    package mutating func begin(request: UInt64, hits: [GrepvineKey] = [], at now: Instant)
+        -> Request
+    {
+        self.request = request
+        sentAt = now
+        return .invalidations(after: sequence, hits: hits)
     }
 
     /// Handles the response to the outstanding poll. A failure or a gap in the sequence drops all

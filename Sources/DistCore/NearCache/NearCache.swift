@@ -11,6 +11,9 @@ package struct NearCache: Sendable {
         var batchCount: UInt64 = 0
         /// The end of the time for which the latest batch vouches.
         var usableUntil = Instant.start
+        /// The keys that were hit since the last poll, and the sum of their lengths.
+        var hits: [GrepvineKey] = []
+        var hitBytes = 0
     }
 
     /// A tracked read in flight, with what the client has learned of its key since it was sent.
@@ -35,6 +38,10 @@ package struct NearCache: Sendable {
 
     /// The time after which a read that has no response stops excluding other reads of its key.
     package static let fillTimeout = Duration.seconds(1)
+    /// The maximum number of keys that `takeHits` returns.
+    package static let maxHits = 128
+    /// The size of these keys at which further hits go unreported.
+    private static let maxHitBytes = 4 << 10
 
     private let maxStaleness: Duration
     private let seed: UInt64
@@ -75,6 +82,7 @@ package struct NearCache: Sendable {
                     holders[table[slot].holder].connection != nil, rule: "N1",
                     "a key is served although the connection that tracked it has closed")
                 table.recordUse(of: slot)
+                recordHit(of: slot)
                 counters.hits += 1
                 return .some(table[slot].entry)
             }
@@ -82,6 +90,31 @@ package struct NearCache: Sendable {
         }
         counters.misses += 1
         return nil
+    }
+
+    /// Notes the hit of a value for its connection's next poll. Once the list is full, it is a
+    /// sample, in which the keys with the most hits are the most likely.
+    @inline(__always)
+    private mutating func recordHit(of slot: Int) {
+        let holder = table[slot].holder
+        guard holders[holder].hits.count < Self.maxHits,
+            holders[holder].hitBytes < Self.maxHitBytes, table.countUnreportedHit(of: slot)
+        else { return }
+        holders[holder].hits.append(GrepvineKey(table[slot].key))
+        holders[holder].hitBytes += table[slot].key.count
+    }
+
+    /// Returns the keys of a connection that were hit since the last call, each up to three times.
+    package mutating func takeHits(on connection: UInt64) -> [GrepvineKey] {
+        guard let holder = holders.firstIndex(where: { $0.connection == connection }) else {
+            return []
+        }
+        let hits = exchange(&holders[holder].hits, with: [])
+        holders[holder].hitBytes = 0
+        for key in hits {
+            if let slot = slot(of: key) { table.resetUnreportedHits(of: slot) }
+        }
+        return hits
     }
 
     /// Whether the item's read, or a batch that arrived after its response, is recent enough.

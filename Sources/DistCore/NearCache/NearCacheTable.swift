@@ -20,6 +20,8 @@ struct NearCacheTable: Sendable {
         /// The number of batches that this connection had delivered when the item was stored.
         var batchCount: UInt64 = 0
         fileprivate var uses: UInt8 = 0
+        /// The number of times that the key is listed for its connection's next poll.
+        fileprivate var unreportedHits: UInt8 = 0
 
         /// The memory that the item takes outside its slot.
         fileprivate var size: Int { itemOverhead + key.count + (entry?.value.count ?? 0) }
@@ -30,6 +32,8 @@ struct NearCacheTable: Sendable {
     /// The bytes of the headers and padding of an item's two heap allocations.
     static let itemOverhead = 112
     private static let maxUses: UInt8 = 3
+    /// The highest count of reads that the nodes' S3-FIFO distinguishes.
+    private static let maxUnreportedHits: UInt8 = 3
 
     private let maxBytes: Int
     private var index = SlotIndex()
@@ -60,6 +64,18 @@ struct NearCacheTable: Sendable {
     mutating func recordUse(of slot: Int) {
         if slots[slot].uses < Self.maxUses { slots[slot].uses += 1 }
     }
+
+    /// Counts a hit for the next poll. Returns false if reporting it would not affect eviction.
+    @inline(__always)
+    mutating func countUnreportedHit(of slot: Int) -> Bool {
+        guard slots[slot].unreportedHits < Self.maxUnreportedHits, slots[slot].entry != nil else {
+            return false
+        }
+        slots[slot].unreportedHits += 1
+        return true
+    }
+
+    mutating func resetUnreportedHits(of slot: Int) { slots[slot].unreportedHits = 0 }
 
     /// Adds an item whose key is not in the table, unless it would take more than a quarter of it.
     mutating func insert(_ item: Item) {

@@ -27,8 +27,9 @@ package enum Request: Hashable, Sendable {
     /// because only a Redis connection sets it.
     case trackedGet(GrepvineKey, atLeast: GrepvineVersion? = nil, mode: ReadMode = .value)
     /// Waits for invalidations of the keys that this connection holds. `after` is the sequence
-    /// number of the last `InvalidationBatch` received on the connection, or 0.
-    case invalidations(after: UInt64)
+    /// number of the last `InvalidationBatch` received on the connection, or 0. `hits` are the keys
+    /// that the client's cache has answered since, which count as reads for eviction (rule E2).
+    case invalidations(after: UInt64, hits: [GrepvineKey] = [])
     /// Deletes every key in the cluster.
     case flush
     /// Starts a grep and opens a stream of hits. The response is the first batch.

@@ -161,7 +161,9 @@ extension Node {
     private func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .get, .set, .delete, .expire, .atomic, .trackedGet: break
-        case .invalidations(let sequence): tracker.poll(id, after: sequence, context)
+        case .invalidations(let sequence, let hits):
+            tracker.countHits(hits, of: id.session, context, replica)
+            tracker.poll(id, after: sequence, context)
         case .grep(let query):
             guard requireTopology(id) else { return }
             greps.begin(query, id, deadline: deadline, context, replica)

@@ -1,5 +1,5 @@
 import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
@@ -112,7 +112,7 @@ extension LocalReplica {
     }
 
     /// Counts a client's read that has found a value. A collection's root stands for its chunks.
-    func countRead(of key: GrepvineKey, _ context: NodeContext) {
+    package func countRead(of key: GrepvineKey, _ context: NodeContext) {
         guard context.evicts, !InternalKey.contains(key.bytes) else { return }
         key.bytes.withUnsafeBytes { countRead(of: $0, store.hash(of: key), context) }
     }

@@ -147,6 +147,15 @@ extension KeyTracker {
         markReady(id.session)
     }
 
+    /// Counts the hits in a client's cache as reads (rule E2). Only the keys that the client holds
+    /// count, because it was allowed to read those.
+    package func countHits(
+        _ keys: [GrepvineKey], of session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard context.countsReads(of: session), let held = clients[session]?.keys else { return }
+        for key in keys where held.contains(key) { replica.countRead(of: key, context) }
+    }
+
     private mutating func dropAll(of session: UInt64) {
         clients[session]?.invalidateAll()
         markReady(session)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -13,6 +14,8 @@ private final class PollingClient {
     let cluster: ThreeNodeCluster
     private(set) var invalidated: [GrepvineKey] = []
     private(set) var dropAllCount = 0
+    /// The hits that the next poll reports.
+    var hits: [GrepvineKey] = []
     /// The time at which the last batch says that the other keys were current.
     private(set) var currentAt = Instant.start
     private var (sequence, number) = (UInt64(0), UInt64(0))
@@ -47,7 +50,7 @@ private final class PollingClient {
 
     func poll(after sequence: UInt64) {
         polledAt = test.now.instant
-        submit(.invalidations(after: sequence))
+        submit(.invalidations(after: sequence, hits: exchange(&hits, with: [])))
     }
 
     func receive() {
@@ -90,6 +93,30 @@ struct KeyTrackingTests {
         client.write("SET k 3")
         client.write("SET absent 1")
         #expect(client.invalidated == ["k", "absent"] && client.dropAllCount == 0)
+    }
+
+    @Test("the hits in a poll count as reads on all owners, but only those of held keys (E2)")
+    func hits() {
+        let client = PollingClient {
+            $0.limits.maxMemory = 16 << 20
+            $0.limits.eviction = .s3fifo
+        }
+        client.write("MSET held 1 other 1")
+        client.read("held")
+        func popularity(of key: GrepvineKey) -> [Bool] {
+            client.cluster.nodes.map { test in
+                let hash = test.node.replica.store.hash(of: key)
+                return key.bytes.withUnsafeBytes { test.node.replica.store.isPopular($0, hash) }
+            }
+        }
+        client.wait(.milliseconds(200))
+        #expect(popularity(of: "held") == [false, false, false])
+        for _ in 0..<7 {
+            client.hits = ["held", "other"]
+            client.wait(.milliseconds(300))
+        }
+        #expect(popularity(of: "held") == [true, true, true])
+        #expect(popularity(of: "other") == [false, false, false])
     }
 
     @Test("creating and invalidating a tag each invalidate its key", arguments: [2, 3])

@@ -73,7 +73,7 @@ enum MessageCorpus {
         .changes(ChangeQuery()), .changes(changeQuery(.existing)),
         .changes(changeQuery(.cursor("AbC-_"))), .changesNext(stream: .max),
         .changesCancel(stream: 0), .statistics(StatisticsQuery(prefix: [0, 255], limit: 3)),
-        .trackedGet("k"), .trackedGet("k", atLeast: version), .invalidations(after: 7),
+        .trackedGet("k"), .trackedGet("k", atLeast: version), .invalidations(after: 7, hits: ["k"]),
         .prefixRule("k"), .commands([[[103, 101, 116], [0, 255]], []], isTransaction: true),
         .subscription(.open(names: ["news"], arePatterns: true)),
         .subscription(.next(stream: .max)),

@@ -43,8 +43,8 @@ extension Request {
             switch self {
             case .set: 7
             case .get, .delete, .expire, .statistics: 4
-            case .trackedGet, .atomic, .commands: 3
-            case .changes, .changesNext, .changesCancel, .invalidations, .subscription: 2
+            case .trackedGet, .invalidations, .atomic, .commands: 3
+            case .changes, .changesNext, .changesCancel, .subscription: 2
             case .ingest, .prefixRule, .job: 2
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
             case .topologyChange, .topologyReport, .stopCheck, .access: 2
@@ -97,7 +97,10 @@ extension Request {
             writer.begin(.trackedGet)
             writer.write(key)
             writer.write(atLeast)
-        case .invalidations(let sequence): writer.begin(.invalidations, sequence)
+        case .invalidations(let sequence, let hits):
+            writer.begin(.invalidations, sequence)
+            writer.writeArray(count: hits.count)
+            for key in hits { writer.write(key) }
         case .grep(let query):
             writer.begin(.grep)
             writer.write(query)
@@ -185,7 +188,8 @@ extension Request {
         case .subscription: self = .subscription(try reader.decode(limit: limit))
         case .trackedGet:
             self = .trackedGet(try reader.readKey(), atLeast: try reader.readOptionalVersion())
-        case .invalidations: self = .invalidations(after: try reader.readUInt())
+        case .invalidations:
+            self = .invalidations(after: try reader.readUInt(), hits: try Self.readHits(&reader))
         case .grep: self = .grep(try reader.readGrepQuery())
         case .grepNext: self = .grepNext(stream: try reader.readUInt())
         case .grepCancel: self = .grepCancel(stream: try reader.readUInt())
@@ -219,6 +223,18 @@ extension Request {
     private static func readMode(from reader: inout MsgpackReader) throws(MsgpackError) -> ReadMode
     {
         try reader.readNilIfPresent() ? .value : reader.readCase("a read mode")
+    }
+
+    private static func readHits(_ reader: inout MsgpackReader) throws(MsgpackError)
+        -> [GrepvineKey]
+    {
+        let count = try reader.readArrayCount()
+        guard count <= InvalidationPoll.maxHits else {
+            throw .invalid("at most \(InvalidationPoll.maxHits) hits")
+        }
+        var hits: [GrepvineKey] = []
+        for _ in 0..<count { hits.append(try reader.readKey()) }
+        return hits
     }
 
     private static func readCommand(from reader: inout MsgpackReader) throws(MsgpackError)
