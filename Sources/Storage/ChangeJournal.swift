@@ -116,8 +116,39 @@ package final class ChangeJournal {
         !contentType.isHidden && !InternalKey.contains(key) && !TagKey.contains(key)
     }
 
+    /// Appends the entries for a new record.
     @inline(__always)
-    func rulesOut(_ source: RecordWriter.Source) -> Bool {
+    func record(_ source: RecordWriter.Source, _ hash: KeyHash, replacing stored: RecordView?) {
+        // A placeholder is a change only where it removes a value (rule F6).
+        if source.kind == .tombstone, source.expiry == nil, source.version.isComputeBallot {
+            guard let stored, !stored.isTombstone else { return }
+            if stored.isExpired(at: source.version.clock.wall) {
+                return recordExpiry(of: stored, hash)
+            }
+        }
+        let isEviction = stored?.version.afterEviction == source.version
+        let isDelete = source.kind == .tombstone && (source.expiry == nil || isEviction)
+        append(
+            isDelete ? .delete : .set, source.key, hash, source.version,
+            contentType: isDelete ? .bytes : source.contentType,
+            expiry: isDelete ? nil : source.expiry,
+            isRuledOut: source.witnessedLength == nil && rulesOut(source))
+        // A copy of an expired value is journaled as its write and its expiry (rule F3).
+        if source.kind == .tombstone, !isDelete {
+            append(
+                .expire, source.key, hash, source.version, contentType: source.contentType,
+                expiry: source.expiry)
+        }
+    }
+
+    func recordExpiry(of stored: RecordView, _ hash: KeyHash) {
+        append(
+            .expire, stored.key, hash, stored.version, contentType: stored.contentType,
+            expiry: stored.expiry)
+    }
+
+    @inline(__always)
+    private func rulesOut(_ source: RecordWriter.Source) -> Bool {
         guard let prefilter, source.kind == .value, source.value.count <= 2 << 10,
             !source.contentType.isCollection
         else { return false }

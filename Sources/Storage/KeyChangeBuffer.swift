@@ -120,19 +120,7 @@ package struct KeyChangeBuffer {
         // Several owners can evict the same value, and the later tombstone changes nothing.
         guard stored?.version != source.version else { return }
         if let journal, !journal.isPaused, journal.records(source.key, source.contentType) {
-            let isEviction = stored?.version.afterEviction == source.version
-            let isDelete = source.kind == .tombstone && (source.expiry == nil || isEviction)
-            journal.append(
-                isDelete ? .delete : .set, source.key, hash, source.version,
-                contentType: isDelete ? .bytes : source.contentType,
-                expiry: isDelete ? nil : source.expiry,
-                isRuledOut: source.witnessedLength == nil && journal.rulesOut(source))
-            // A copy of an expired value is journaled as its write and its expiry (rule F3).
-            if source.kind == .tombstone, !isDelete {
-                journal.append(
-                    .expire, source.key, hash, source.version, contentType: source.contentType,
-                    expiry: source.expiry)
-            }
+            journal.record(source, hash, replacing: stored)
         }
         guard filter > .none || !watched.isEmpty else { return }
         var kind: KeyChange.Kind =
@@ -155,9 +143,7 @@ package struct KeyChangeBuffer {
         if let journal, kind == .expired || stored.isExpired(at: journal.now),
             journal.records(stored.key, stored.contentType)
         {
-            journal.append(
-                .expire, stored.key, hash, stored.version, contentType: stored.contentType,
-                expiry: stored.expiry)
+            journal.recordExpiry(of: stored, hash)
         }
         append(kind, stored.key, hash, stored.version, isCopy: false)
     }

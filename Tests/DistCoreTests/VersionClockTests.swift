@@ -36,6 +36,20 @@ struct VersionClockTests {
         #expect(clock.latest == Self.clock(1_400, 10))
     }
 
+    @Test("only a ballot for get-or-compute is taken for one (F6)", arguments: UInt64(0)..<8)
+    func computeBallots(origin: UInt64) {
+        let clock = VersionClock(origin: origin)
+        let compute = clock.nextBallot(at: Self.wall(1_000), isCompute: true)
+        let others = [clock.next(at: Self.wall(1_000)), clock.nextBallot(at: Self.wall(1_000))]
+        #expect(compute.isComputeBallot && compute.isReadModifyWrite)
+        #expect(others.map(\.isComputeBallot) == [false, false])
+        for version in others + [compute] {
+            let successor = version.successor(salt: origin << 33)
+            #expect(version.afterEviction?.isComputeBallot == false && !successor.isComputeBallot)
+            #expect(version.afterEviction.map { $0 < successor } == true)
+        }
+    }
+
     @Test("a counter overflow carries into the milliseconds and never wraps (V1)")
     func overflow() {
         let clock = VersionClock(origin: 2)

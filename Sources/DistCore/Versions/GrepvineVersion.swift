@@ -29,13 +29,12 @@ public struct GrepvineVersion: Hashable, Sendable {
     ///
     /// - Parameter salt: must differ between concurrent changes of the same record.
     package func successor(salt: UInt64) -> GrepvineVersion {
-        let (next, overflow) = origin.addingReportingOverflow(4 + (salt >> 33) << 1)
+        let (next, overflow) = origin.addingReportingOverflow(16 + (salt >> 33) << 3)
         // Only a faulty peer can report the last timestamp, which has no successor.
         if overflow, clock.rawValue == .max { return .upperBound(clock) }
         return overflow
-            ? GrepvineVersion(
-                clock: HybridTimestamp(rawValue: clock.rawValue + 1), origin: salt | 1)
-            : GrepvineVersion(clock: clock, origin: next | 1)
+            ? .ballot(HybridTimestamp(rawValue: clock.rawValue + 1), writer: salt)
+            : .ballot(clock, writer: next)
     }
 
     /// The version of the tombstone that `volatile-s3fifo` leaves, which is below every successor.
@@ -46,6 +45,27 @@ public struct GrepvineVersion: Hashable, Sendable {
 
     /// Whether this version is a Paxos ballot, rather than that of a plain write.
     package var isReadModifyWrite: Bool { origin & 1 == 1 }
+
+    /// The lowest three bits of a ballot's origin. The middle one is left to `afterEviction`.
+    private enum BallotBits {
+        static let mask: UInt64 = 0b111
+        static let ordinary: UInt64 = 0b001
+        static let compute: UInt64 = 0b101
+    }
+
+    /// Returns a Paxos ballot.
+    ///
+    /// - Parameter isCompute: Whether only steps of get-or-compute may write under the ballot.
+    static func ballot(_ clock: HybridTimestamp, writer: UInt64, isCompute: Bool = false)
+        -> GrepvineVersion
+    {
+        let bits = isCompute ? BallotBits.compute : BallotBits.ordinary
+        return GrepvineVersion(clock: clock, origin: writer & ~BallotBits.mask | bits)
+    }
+
+    /// Whether get-or-compute has written this version. Its tombstone is then a placeholder, by
+    /// whatever route it reaches a replica (rule F6).
+    package var isComputeBallot: Bool { origin & BallotBits.mask == BallotBits.compute }
 }
 
 extension GrepvineVersion: Comparable, CustomStringConvertible {

@@ -28,8 +28,8 @@ package final class VersionClock {
 
     /// Returns a new Paxos ballot, which is also the version that the atomic command will write
     /// (rule C2).
-    package func nextBallot(at wall: GrepvineTime) -> GrepvineVersion {
-        GrepvineVersion(clock: next(at: wall).clock, origin: origin | 1)
+    package func nextBallot(at wall: GrepvineTime, isCompute: Bool = false) -> GrepvineVersion {
+        .ballot(next(at: wall).clock, writer: origin, isCompute: isCompute)
     }
 
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps

@@ -495,7 +495,11 @@ package struct Proposer {
     private func assignBallot(
         to round: CommandQueue.Round, if isNeeded: Bool, _ context: NodeContext
     ) {
-        if isNeeded { round.ballot = context.clock.nextBallot(at: context.now.wall) }
+        guard isNeeded else { return }
+        let isCompute =
+            round.batch.contains { $0.command.isCompute }
+            && round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite }
+        round.ballot = context.clock.nextBallot(at: context.now.wall, isCompute: isCompute)
     }
 
     /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
@@ -708,6 +712,10 @@ package struct Proposer {
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         let (round, key) = (queue.round, queue.key)
+        invariant(
+            !ballot.isComputeBallot
+                || round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite },
+            rule: "F6", "no other command writes under a ballot of get-or-compute")
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
         let size = context.limits.chunkSize
         invariant(

@@ -227,4 +227,7 @@ extension RecordView {
 
     /// Whether this is the tombstone of an explicit delete rather than of an expired value.
     var isDeleted: Bool { isTombstone && !hasExpiry }
+
+    /// Whether this is a tombstone that get-or-compute has written, and not a client's delete.
+    package var isPlaceholder: Bool { isDeleted && version.isComputeBallot }
 }

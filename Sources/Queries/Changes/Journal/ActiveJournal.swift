@@ -92,8 +92,9 @@ package struct ActiveJournal {
 extension ChangeJournal {
     /// Whether an entry is still the state of its key, given the key's stored record. Without a
     /// record, only the journal shows whether the key was deleted and purged or merely dropped.
+    /// A placeholder counts as no record, so that it hides no change (rule F6).
     func isCurrent(_ entry: Entry, stored: RecordView?) -> Bool {
-        if let stored { return stored.version <= entry.version }
+        if let stored, !stored.isPlaceholder { return stored.version <= entry.version }
         guard entry.version > flushedUpTo else { return false }
         return latestEntries(of: entry.key, entry.hash).write.map { $0.version <= entry.version }
             ?? true

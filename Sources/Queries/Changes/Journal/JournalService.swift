@@ -262,8 +262,10 @@ extension JournalService {
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, for message: JournalInspectMessage,
         from offset: UInt64?, unread: UnreadEntries.Kinds?, _ replica: LocalReplica
     ) -> JournalInspectReply.Item {
+        let stored = replica.store.find(key, hash)
+        let placeholder = stored?.isPlaceholder == true ? stored : nil
         var item = JournalInspectReply.Item(
-            state: replica.store.find(key, hash).map(ChangedState.init(stored:)),
+            state: placeholder == nil ? stored.map(ChangedState.init(stored:)) : nil,
             stablePoint: replica.horizons[hash.partition].stable)
         if item.state == nil, replica.store.evictionLimit(of: key, hash.partition) != nil {
             item.stablePoint = HybridTimestamp(rawValue: 0)
@@ -282,6 +284,11 @@ extension JournalService {
         item.isExpiryUnread = expiry.map { $0.offset >= offset ?? 0 } ?? false
         if item.state == nil, let latest = expiry ?? write, latest.version > entries.flushedUpTo {
             item.state = ChangedState(latest)
+        }
+        // The placeholder supersedes older values, but the reader has not been told so (rule F6).
+        if item.state == nil, let placeholder {
+            item.state = ChangedState(stored: placeholder)
+            item.isUnread = true
         }
         let version = item.state?.version
         if let write, write.offset >= message.firstOffset, write.version == version {

@@ -1,0 +1,95 @@
+import GrepvineDistCore
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+extension FeedCluster {
+    fileprivate func send(_ command: ComputeCommand) {
+        request(.atomic("k", AtomicCommand(command)))
+        run()
+    }
+
+    fileprivate func version(on node: Int) -> GrepvineVersion? {
+        nodes[node].node.replica.store.find(GrepvineKey("k"))?.version
+    }
+
+    /// Writes a placeholder and renews it.
+    fileprivate func beginComputation() throws {
+        send(.placeholder)
+        let first = try #require(version(on: 0))
+        send(.fill(ifVersion: first, nil))
+        #expect(version(on: 0) != first)
+    }
+}
+
+@Suite("Placeholders in the change feed (F6)")
+struct FeedPlaceholderTests {
+    @Test("no placeholder is a change, but the delete of one is")
+    func silence() throws {
+        let feed = FeedCluster()
+        let reader = feed.open()
+        feed.send(.sharedPlaceholder)
+        try feed.beginComputation()
+        #expect(reader.lines.isEmpty)
+        feed.request(.delete("k", .quorum))
+        feed.run()
+        try feed.beginComputation()
+        #expect(reader.lines == ["delete k"])
+    }
+
+    @Test("a replica that gets a placeholder by repair reports no change")
+    func repair() throws {
+        let feed = FeedCluster()
+        let reader = feed.open()
+        feed.disconnect(2)
+        try feed.beginComputation()
+        feed.reconnect(2)
+        feed.request(.get("k", .all))
+        feed.run(for: .seconds(1))
+        #expect(feed.version(on: 2) == feed.version(on: 0) && reader.lines.isEmpty)
+    }
+
+    enum Removal: CaseIterable {
+        case delete, plainDelete, expiry, computation
+    }
+
+    @Test(
+        "a placeholder hides no removal from a reader that is behind", arguments: Removal.allCases)
+    func removal(_ removal: Removal) throws {
+        let feed = FeedCluster()
+        let first = feed.open { $0.includesExpiries = true }
+        feed.set("k", "1", ttl: removal == .expiry ? .milliseconds(300) : nil)
+        feed.run()
+        #expect(first.lines == ["set k"])
+        let cursor = feed.close(first)
+        switch removal {
+        case .delete: feed.request(.delete("k", .quorum))
+        case .plainDelete: feed.request(.delete("k", .quorum, retrying: feed.nextVersion))
+        case .expiry: feed.cluster.advance(.milliseconds(400))
+        case .computation: feed.send(.fill(ifVersion: try #require(feed.version(on: 0)), nil))
+        }
+        try feed.beginComputation()
+        let resumed = feed.open(.cursor(cursor), at: 1) { $0.includesExpiries = true }
+        #expect(resumed.lines == [removal == .expiry ? "expire k" : "delete k"])
+    }
+
+    @Test("a placeholder that removes a value from only one replica is a delete")
+    func minority() throws {
+        let feed = FeedCluster()
+        let first = feed.open()
+        feed.store("k", "1", feed.nextVersion, on: [2])
+        feed.run()
+        #expect(first.lines == ["set k"])
+        let cursor = feed.close(first)
+        feed.disconnect(2)
+        feed.run(for: .milliseconds(100))
+        try feed.beginComputation()
+        feed.reconnect(2)
+        feed.request(.get("k", .all))
+        feed.run(for: .seconds(1))
+        #expect(feed.open(.cursor(cursor)).lines == ["delete k"])
+    }
+}
