@@ -413,8 +413,8 @@ struct DocumentScanner {
     private mutating func inspectKey(of record: RecordView) -> MatchedDocument? {
         work.scannedBytes += UInt64(record.keyLength)
         work.documents += 1
-        let name = LineMatcher.name(of: record.key)
-        return matcher.hasMatch(in: name.bytes)
+        let id = matcher.id(of: record.key)
+        return matcher.hasMatch(in: id.bytes)
             ? MatchedDocument(record: record, lineCount: 1, forms: .plain) : nil
     }
 

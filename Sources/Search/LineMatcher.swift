@@ -147,6 +147,7 @@ package struct LineMatcher: Sendable {
         guard var totals, !isStopped else { return false }
         totals.encodings = encodings
         if originals?.isEmpty == false { originals?.restore(in: &block) }
+        if query.target == .keys, query.idOffset > 0 { unsafe restoreKeyspacePrefix(of: key) }
         let isValid = unsafe block.withUnsafeBytes {
             unsafe hits.append(key: key, version: version, totals, lines: $0)
         }
@@ -340,7 +341,7 @@ extension LineMatcher {
                 text.bytes, key: key, version: version, after: position, hasPassedFilter: true,
                 encodings: encodings, into: &hits)
         }
-        let value = unsafe query.target == .keys ? Self.name(of: key) : value
+        let value = unsafe query.target == .keys ? id(of: key) : value
         let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : .plain
         var encodings: GrepEncodings
         if forms == .encoded {
@@ -466,13 +467,31 @@ extension LineMatcher {
             text, expansions, isProbe: isProbe, isKnownMatch: isKnownMatch, &finder)
     }
 
-    /// Returns a stored key without the prefix of its database.
-    package static func name(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        guard unsafe key.first == UInt8(ascii: "@") else { return unsafe key }
-        let bytes = unsafe Array(key)
-        let name =
-            DatabaseKeyPrefix.name(of: bytes, in: DatabaseKeyPrefix.number(of: bytes)) ?? bytes
-        return unsafe key.part(key.count - name.count..<key.count)
+    /// Returns the part of a stored key that a pattern with the target `keys` is matched against.
+    package func id(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        unsafe key.part(query.idStart(in: key.bytes)..<key.count)
+    }
+
+    /// Turns the lines of an ID into those of the key's name, which has the keyspace's prefix too.
+    private mutating func restoreKeyspacePrefix(of key: UnsafeRawBufferPointer) {
+        let nameStart = unsafe DatabaseKeyPrefix.split(key.bytes).nameStart
+        let prefix = unsafe Array(key[nameStart..<query.idStart(in: key.bytes)])
+        var restored: [UInt8] = []
+        unsafe block.withUnsafeBytes { lines in
+            var reader = unsafe HitLineReader(lines)
+            while let line = reader.next() {
+                let lead = line.offset == 0 ? prefix : []
+                let matches = PackedMatches(
+                    line.matches.map { $0.lowerBound + lead.count..<$0.upperBound + lead.count })
+                unsafe (lead + line.text).withUnsafeBytes { text in
+                    unsafe HitLineCodec.append(
+                        number: line.number, offset: line.offset + prefix.count - lead.count,
+                        text: text, isMatch: line.isMatch, matches: matches,
+                        hasLineFeed: line.hasLineFeed, to: &restored)
+                }
+            }
+        }
+        block = restored
     }
 }
 

@@ -23,8 +23,8 @@ extension GrepvineKeyspace {
     /// session, it uses only replicas that have the newest 10,000 versions that the session has
     /// seen, and is incomplete if none catches up in time.
     ///
-    /// - Parameter query: The pattern and options. Its `keyPrefix` applies to IDs. Its globs and a
-    ///   pattern for the target `keys` apply to complete keys, which hits also have; see ``id(of:)``.
+    /// - Parameter query: The pattern and options. Its `keyPrefix`, its globs and a pattern for the
+    ///   target `keys` apply to IDs. Hits have complete keys; see ``id(of:)``.
     /// - Returns: A stream of hits followed by one summary. Iterating it throws errors such as
     ///   `badPattern`, `badCursor`, `unreachable` or `disconnected`.
     public func grep(_ query: GrepQuery) -> GrepStream { operations.grep(confined(query)) }
@@ -120,6 +120,7 @@ extension GrepvineKeyspace {
     func confined(_ query: GrepQuery) -> GrepQuery {
         var query = query
         query.keyPrefix = prefix + query.keyPrefix
+        query.idOffset = prefix.count
         return query
     }
 

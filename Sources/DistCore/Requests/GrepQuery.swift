@@ -33,7 +33,7 @@ public struct GrepQuery: Hashable, Sendable {
         case values
         /// Only the stored bytes of values, as ripgrep would search them (`--raw`).
         case rawValues
-        /// Key names (`--keys`). The query must have no JSON path.
+        /// Key names (`--keys`), or in a keyspace their IDs. The query must have no JSON path.
         case keys
         /// Nothing: the hits are the values that `GrepSummary.unreadableValues` would count
         /// (`--unreadable`). The pattern must be empty, and the output `keys`.
@@ -137,6 +137,9 @@ public struct GrepQuery: Hashable, Sendable {
     /// Restricts the search to keys that begin with these bytes. The default, an empty prefix,
     /// selects all keys.
     public var keyPrefix: [UInt8] = []
+    /// The length of a keyspace's prefix, with which `keyPrefix` begins. Globs, and patterns with
+    /// the target `keys`, apply to the rest of each key.
+    package var idOffset = 0
     /// The Redis database to search, whose prefix `keyPrefix` includes; nil if none was given.
     package var database: Int?
     /// Further conditions that a document must meet to be searched. The default has none.
@@ -194,7 +197,7 @@ extension GrepQuery {
         .bound(\.filter.olderThan, \.filter.before), .optionalText(\.filter.jsonPath),
         .optionalText(\.cursor), .optionalCount(\.maxBytes), .optionalCount(\.maxReplyBytes),
         .atLeast, .optionalCount(\.database), .consistency, .order, .grouping, .partitions,
-        .optionalText(\.timeField), .texts(\.fields),
+        .optionalText(\.timeField), .texts(\.fields), .count(\.idOffset),
     ]
 
     /// The bit of each Boolean property in `GrepField.switches`. Bits 12 to 14 hold the target.
@@ -242,6 +245,9 @@ extension GrepQuery {
         if options.searchesAllOwners, order != .key || grouping != nil {
             return "a search of all owners returns only hits in key order"
         }
+        guard (0...keyPrefix.count).contains(idOffset) else {
+            return "IDs begin at byte \(idOffset), but the key prefix has \(keyPrefix.count) bytes"
+        }
         if let problem = grouping?.problem(in: self) { return problem }
         if let fieldProblem { return fieldProblem }
         if target == .keys, filter.jsonPath != nil {
@@ -252,6 +258,12 @@ extension GrepQuery {
         else { return nil }
         let kind = target == .unreadableValues ? "unreadable" : "unrecognized"
         return "a list of \(kind) values has only keys, and takes no pattern or JSON path"
+    }
+
+    /// Returns the offset of the part of a stored key to which globs and key patterns apply. It
+    /// follows the prefixes of the database and of the keyspace.
+    package func idStart(in key: RawSpan) -> Int {
+        max(DatabaseKeyPrefix.split(key).nameStart, min(idOffset, key.byteCount))
     }
 
     /// Whether the hits are in the order of `timeField`.
@@ -313,7 +325,7 @@ public struct GrepFilter: Hashable, Sendable {
     /// Patterns for key names, as in Redis's `KEYS`. The last matching glob decides, and a glob
     /// that begins with `!` excludes the key. Any other glob limits the search to database 0, or to
     /// the database that a `GrepQuery.keyPrefix` such as `@db1/` names. At most 64 globs of
-    /// 1,024 bytes each are allowed.
+    /// 1,024 bytes each are allowed. In a keyspace, they apply to IDs.
     public var globs: [String] = []
     /// Selects documents with this content type.
     public var contentType: GrepvineContentType?

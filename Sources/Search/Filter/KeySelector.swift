@@ -1,9 +1,10 @@
 package import GrepvineDistCore
 
 /// Selects keys by a query's prefix, database and globs (docs/design/grep.md). A glob is a pattern
-/// of KEYS for the name within a database, and the last one that matches decides.
+/// of KEYS for the name within a database or keyspace, and the last one that matches decides.
 package struct KeySelector: Sendable {
     private let prefix: [UInt8]
+    private let idOffset: Int
     /// The only database whose keys are selected; nil for all.
     private let database: Int?
     private let globs: [(pattern: ArraySlice<UInt8>, excludes: Bool)]
@@ -22,6 +23,7 @@ package struct KeySelector: Sendable {
         let implied: Int? =
             needsMatch || isNamePrefix ? DatabaseKeyPrefix.number(of: query.keyPrefix) : nil
         prefix = query.keyPrefix
+        idOffset = query.idOffset
         database = query.database ?? implied
         self.needsMatch = needsMatch
     }
@@ -37,14 +39,14 @@ package struct KeySelector: Sendable {
 
     /// Returns whether a stored key, which includes its database's prefix, is selected.
     package func admits(_ key: [UInt8]) -> Bool {
-        let number = DatabaseKeyPrefix.number(of: key)
+        let (number, nameStart) = key.withRawSpan { DatabaseKeyPrefix.split($0) }
         guard key.starts(with: prefix), database == nil || database == number else { return false }
         guard !globs.isEmpty else { return true }
-        let name = DatabaseKeyPrefix.name(of: key, in: number) ?? key
+        let name = key.dropFirst(max(nameStart, idOffset))
         for glob in globs.reversed() {
-            if RedisGlob.matches(glob.pattern, name[...]) { return !glob.excludes }
+            if RedisGlob.matches(glob.pattern, name) { return !glob.excludes }
             // An exclusion may also name keys as listings print them, as `!@db1/*` does.
-            if glob.excludes, glob.pattern.starts(with: "@db".utf8),
+            if glob.excludes, idOffset == 0, glob.pattern.starts(with: "@db".utf8),
                 RedisGlob.matches(glob.pattern, key[...])
             {
                 return false

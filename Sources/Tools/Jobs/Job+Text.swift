@@ -105,6 +105,7 @@ extension Job {
         if !work.query.keyPrefix.isEmpty {
             rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))
         }
+        if work.query.idOffset > 0 { rows.append(("IDs from byte", "\(work.query.idOffset)")) }
         if let database = work.query.database { rows.append(("database", "\(database)")) }
         let filter = work.searchQuery.filter
         rows += filter.globs.map { ("glob", $0) }
