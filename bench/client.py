@@ -81,10 +81,11 @@ def columns(link, test, calls, p95):
         verdicts.append(is_met)
         return f"{goal} {'met' if is_met else 'MISSED'}"
 
-    # An atomic command saves one round trip of four.
-    goal = PROXY_GOALS["loopback" if test == "incr" else link][calls > 1]
+    goal = PROXY_GOALS[link][calls > 1]
     verdicts, direct = [], p95["new", "direct"]
-    cells = compared("new") + [verdict(f"{-goal:.0%}", direct <= p95["new", "proxy"] * (1 - goal))]
+    is_met = direct <= p95["new", "proxy"] * (1 - goal)
+    # An owner runs the round of an increment in both modes, so it has no goal.
+    cells = compared("new") + ["-" if test == "incr" else verdict(f"{-goal:.0%}", is_met)]
     if test in SINGLE_NODE_GOALS and (single := p95.get(("new", "single"))):
         limit = SINGLE_NODE_GOALS[test]
         cells += [f"{single:,.0f}", f"{direct / single:.2f}",

@@ -60,6 +60,7 @@ struct BenchTests {
 
     private func report(_ results: [BenchResult]) -> BenchReport {
         BenchReport(
+            environment: BenchEnvironment(commit: "abc", isOptimised: true, machine: "2 cores"),
             nodes: ["a", "b"], proxy: "a", proxyShare: 60, workload: "10",
             rows: [BenchReport.Row(operation: .get, calls: 4, results: results)])
     }
@@ -74,17 +75,42 @@ struct BenchTests {
         ])
         #expect(
             report.text == """
+                build: grepvine \(ServerVersion.version) (commit abc), optimised
+                host:  2 cores
                 nodes: 2 (a, b)
-                proxy: a, which owns 60 % of the keys and saves a hop for them
+                proxy: a, which owns 60 % of the keys
                 keys:  10
 
-                test  calls      proxy/s     direct/s  ratio  load/s  proxy p95  direct p95  change
-                get       4  20,000 ±10%  30,000  ±0%   1.50   5,000   100  ±0%     60 ±25%    -40%
+                test  calls      proxy/s     direct/s  ratio
+                get       4  20,000 ±10%  30,000  ±0%   1.50
+
+                test  calls  load/s  proxy p50       p95  p99  direct p50      p95  p99  p95 change
+                get       4   5,000        100  100  ±0%  100          60  60 ±25%   60        -40%
 
                 Medians of 3 rounds ± half the interquartile range. Latency is in µs, at load/s.
 
                 """)
         #expect(report.failures.isEmpty && report.overloads.isEmpty)
+    }
+
+    @Test("figures whose spreads overlap have no difference")
+    func overlap() {
+        let report = report([
+            result(.proxy, [(100, 20), (200, 100), (300, 270)]),
+            result(.direct, [(200, 10), (250, 108), (300, 230)]),
+        ])
+        let rows = report.text.split(separator: "\n").filter { $0.hasPrefix("get") }
+        #expect(rows.count == 2 && rows.allSatisfy { $0.hasSuffix("no difference") })
+    }
+
+    @Test("a report describes this machine, and warns of a debug build")
+    func environment() {
+        var environment = BenchEnvironment(commit: "abc")
+        #expect(environment.machine.contains(/\d+ cores?, Linux \d/))
+        environment.isOptimised = false
+        #expect(environment.warnings.count == 1 && environment.text.contains("abc), debug\n"))
+        environment.isOptimised = true
+        #expect(environment.warnings.isEmpty)
     }
 
     @Test("a failed call in any round and a load that was not reached are reported")
@@ -131,19 +157,15 @@ struct BenchTests {
     }
 
     @Test(
-        "a round deletes each key once, the next finds them again, and a missing key is a miss",
+        "each round deletes each key once",
         .long, arguments: ["--mode=proxy", "--rate=60"])
     func deletes(load: String) async throws {
         let node = try SingleNodeFixture()
-        func bench(_ flag: RawArgument) async -> ToolRun {
-            await node.run(
-                "bench", "--keys=7", "--clients=3", "--seconds=60", "--rounds=2", "--test=delete",
-                "--json", RawArgument(load), flag)
-        }
-        let run = await bench("--no-keep-keys")
+        let run = await node.run(
+            "bench", "--keys=7", "--clients=3", "--seconds=60", "--rounds=2", "--test=delete",
+            "--json", RawArgument(load))
         #expect(run.code == .success, "\(run.errors)")
         #expect(run.output.contains(#""operations":14,"#))
-        #expect(await bench("--skip-load").output.contains(#""misses":7,"#))
     }
 
     @Test("a run leaves other keys alone, also under its prefix", .long, arguments: ["", "shop:"])

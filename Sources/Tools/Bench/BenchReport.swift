@@ -13,6 +13,7 @@ struct BenchReport {
         var name: String { "\(operation.rawValue), \(calls.counted("concurrent call"))" }
     }
 
+    var environment: BenchEnvironment
     var nodes: [String]
     /// The proxy's name, or its address if no member advertises that; nil without proxied calls.
     var proxy: String?
@@ -55,41 +56,59 @@ struct BenchReport {
 
     var text: String {
         let names = nodes.prefix(9).joined(separator: ", ") + (nodes.count > 9 ? ", …" : "")
-        var text = "nodes: \(nodes.count) (\(names))\n"
+        var text = environment.text + "nodes: \(nodes.count) (\(names))\n"
         if let proxy {
-            let share = proxyShare.map { "which owns \($0) % of the keys and saves a hop for them" }
+            let share = proxyShare.map { "which owns \($0) % of the keys" }
             text += "proxy: \(proxy), \(share ?? "which is not the address of a member")\n"
         }
-        text += "keys:  \(workload)\n\n"
-        let cells = rows.map(Self.cells)
-        let table = cells.prefix(1).map { $0.map(\.title) } + cells.map { $0.map(\.text) }
-        text += TextTable.text(table)
-        guard let last = rows.last?.results.last else { return text }
-        let rounds = last.rounds.count.counted("round")
-        return text + "\nMedians of \(rounds) ± half the interquartile range."
+        text += "keys:  \(workload)\n"
+        guard let results = rows.last?.results, let last = results.last else { return text }
+        if results[0].rate == nil { text += "\n" + table(Self.throughputCells) }
+        text += "\n" + table(Self.latencyCells)
+        return text
+            + "\nMedians of \(last.rounds.count.counted("round")) ± half the interquartile range."
             + " Latency is in µs, \(last.rate == nil ? "in a closed loop" : "at load/s").\n"
     }
 
-    private static func cells(_ row: Row) -> [(title: String, text: String)] {
-        var cells = [(title: "test", text: row.operation.rawValue), ("calls", "\(row.calls)")]
+    private typealias Cell = (title: String, text: String)
+
+    /// The comparison of two figures whose spreads overlap.
+    private static let noDifference = "no difference"
+
+    private func table(_ figures: (Row) -> [Cell]) -> String {
+        let cells = rows.map { row -> [Cell] in
+            [("test", row.operation.rawValue), ("calls", "\(row.calls)")] + figures(row)
+        }
+        return TextTable.text(
+            cells.prefix(1).map { $0.map(\.title) } + cells.map { $0.map(\.text) })
+    }
+
+    private static func throughputCells(_ row: Row) -> [Cell] {
         let closed = row.results.filter { $0.rate == nil }
-        cells += closed.map { ("\($0.mode.rawValue)/s", cell($0.throughput, unit: 1)) }
-        if closed.count == 2 {
-            let ratio = closed[1].throughput.median / max(1, closed[0].throughput.median)
-            cells.append(("ratio", Int64((ratio * 100).rounded()).fixedPoint(decimals: 2)))
-        }
+        var cells: [Cell] = closed.map { ("\($0.mode.rawValue)/s", cell($0.throughput, unit: 1)) }
+        guard closed.count == 2 else { return cells }
+        let percent = closed[1].throughput.percent(of: closed[0].throughput)
+        cells.append(("ratio", percent.map { Int64($0).fixedPoint(decimals: 2) } ?? noDifference))
+        return cells
+    }
+
+    private static func latencyCells(_ row: Row) -> [Cell] {
         let rate = row.results.last?.rate
-        if let rate { cells.append(("load/s", rate.grouped)) }
         let timed = row.results.filter { $0.rate == rate }
-        cells += timed.map { ("\($0.mode.rawValue) p95", cell($0.latency(0.95), unit: 1000)) }
-        if timed.count == 2 {
-            let ratio = timed[1].latency(0.95).median / max(1, timed[0].latency(0.95).median)
-            let percent = Int(((ratio - 1) * 100).rounded())
-            cells.append(("change", "\(percent > 0 ? "+" : "")\(percent)%"))
-        } else if let only = timed.first {
-            cells.append(("p50", cell(only.latency(0.5), unit: 1000)))
-            cells.append(("p99", cell(only.latency(0.99), unit: 1000)))
+        var cells: [Cell] = []
+        if let rate { cells.append(("load/s", rate.grouped)) }
+        for result in timed {
+            func microseconds(_ fraction: Double) -> String {
+                Int((result.latency(fraction).median / 1000).rounded()).grouped
+            }
+            cells.append(("\(result.mode.rawValue) p50", microseconds(0.5)))
+            cells.append(("p95", cell(result.latency(0.95), unit: 1000)))
+            cells.append(("p99", microseconds(0.99)))
         }
+        guard timed.count == 2 else { return cells }
+        let percent = timed[1].latency(0.95).percent(of: timed[0].latency(0.95))
+        let change = percent.map { "\($0 > 100 ? "+" : "")\($0 - 100)%" }
+        cells.append(("p95 change", change ?? noDifference))
         return cells
     }
 
@@ -109,18 +128,19 @@ struct BenchReport {
                 json.member("nodes", nodes)
                 json.member("proxy", proxy)
                 json.member("proxy_share_percent", proxyShare)
+                environment.writeMembers(to: &json)
             }
         } + "\n"
     }
 }
 
 extension BenchReport {
-    init(_ topology: Topology, _ values: ResolvedSettings) {
+    init(_ topology: Topology, _ values: ResolvedSettings, in environment: BenchEnvironment) {
         let address = values[.mode] == .direct ? nil : values[.server].first
         let member = topology.members.first { $0.address == address }
         let owned = member.map { topology.partitions(ownedBy: $0.id).count }
         self.init(
-            nodes: topology.members.map(\.name).sorted(),
+            environment: environment, nodes: topology.members.map(\.name).sorted(),
             proxy: member?.name ?? address.map { "\($0)" },
             proxyShare: owned.map { ($0 * 100 + Partition.count / 2) / Partition.count },
             workload: "\(values[.benchKeys].grouped) with values of"

@@ -52,4 +52,11 @@ struct BenchSpread {
         let quarter = sorted.count / 4
         return (sorted[sorted.count - 1 - quarter] - sorted[quarter]) / 2 / max(1, median)
     }
+
+    /// Returns the median as a percentage of another, or nil if the two spreads overlap.
+    func percent(of other: BenchSpread) -> Int? {
+        let margin = median * deviation + other.median * other.deviation
+        guard abs(median - other.median) > margin else { return nil }
+        return Int((100 * median / max(1, other.median)).rounded())
+    }
 }

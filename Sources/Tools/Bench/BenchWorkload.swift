@@ -143,7 +143,7 @@ struct BenchWorkload: Sendable {
                 let stored: [UInt8]? = try await keyspace.get(key)
                 if stored != value { outcome = stored == nil ? .miss : .wrongValue }
             case .set: try await keyspace.set(key, value)
-            case .delete: if try await !keyspace.delete(key).existed { outcome = .miss }
+            case .delete: try await keyspace.delete(key)
             case .incr:
                 let count = try await keyspace.increment(key)
                 outcome = count > earlier ?? .min ? .counted(count) : .wrongValue

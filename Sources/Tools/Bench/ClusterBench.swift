@@ -10,9 +10,13 @@ struct ClusterBench {
     private let console: Console
     private let values: ResolvedSettings
     private let access: ClientFactory
+    private let environment: BenchEnvironment
 
-    init(_ invocation: Invocation) {
-        (console, values, access) = (invocation.console, invocation.values, invocation.cluster)
+    init(_ invocation: Invocation, in environment: BenchEnvironment) {
+        console = invocation.console
+        values = invocation.values
+        access = invocation.cluster
+        self.environment = environment
     }
 
     func run() async throws -> ExitCode {
@@ -23,7 +27,8 @@ struct ClusterBench {
 
     private func run(_ direct: GrepvineClient, _ proxied: GrepvineClient) async throws -> ExitCode {
         let mode = values[.mode]
-        var report = BenchReport(try await (mode == .proxy ? proxied : direct).topology(), values)
+        let topology = try await (mode == .proxy ? proxied : direct).topology()
+        var report = BenchReport(topology, values, in: environment)
         let workload = BenchWorkload(direct, values)
         let routes: [Route] = [(.proxy, BenchWorkload(proxied, values)), (.direct, workload)]
         defer { showProgress("") }
@@ -41,7 +46,9 @@ struct ClusterBench {
         showProgress("")
         console.output.write(values[.json] ? report.json : report.text)
         _ = console.output.flush()
-        for warning in report.overloads + report.failures { console.warn(warning) }
+        for warning in environment.warnings + report.overloads + report.failures {
+            console.warn(warning)
+        }
         try await deleteKeys(of: workload)
         return report.failures.isEmpty ? .success : .negative
     }

@@ -4,6 +4,8 @@ import GrepvineTools
 extension Command {
     static let all: [Command] = everyday + groups.flatMap(\.commands)
 
+    static let bench = makeBench(commit: buildCommit())
+
     static let everyday: [Command] = [
         .dev, .serve, .get, .set, .del, .keys, .grep, .importDocuments, .status, .bench,
     ]
