@@ -93,7 +93,7 @@ thorough-test: build release-all ## run all tests, also the long ones, in the op
 portable-test: build ## run the client's tests on poll and a pipe, compiled as strict POSIX
 	@Tests/Tools/portable-test.sh $(DEBUG_PRODUCTS)
 
-macos-check: deps ## compile the client's C against the macOS headers, which it installs from PyPI
+macos-check: deps ## type-check the client's C and Swift for macOS; installs its headers from PyPI
 	@Tests/Tools/macos-check.sh
 
 docs: deps ## build the Swift documentation with DocC into .build/documentation
