@@ -33,18 +33,19 @@ try await withGrepvineClient(configuration) { client in
     }
     print(bestsellers)
 
-    let products = client.keyspace("product:", of: Product.self)
+    let products = client.keyspace("product:", of: Product.self, id: Int.self)
     try await database.save(Product(name: "Lamp", price: 35), as: id)
     try await products.delete(id)
 
     let policy = GrepvineComputePolicy(
         expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(30))
-    let recent = try await lists.getOrCompute("recent", policy: policy) {
+    let recent = try await lists.with(policy: policy).getOrCompute("recent") {
         try await database.bestsellers()
     }
     print(recent)
 
-    let product = try await products.getOrCompute(id, policy: .init(notFoundTTL: .seconds(30))) {
+    let lookups = products.with(policy: .init(notFoundTTL: .seconds(30)))
+    let product = try await lookups.getOrCompute(id) {
         try await database.product(id)
     }
     print(product?.name ?? "no such product")
@@ -54,18 +55,19 @@ try await withGrepvineClient(configuration) { client in
     }
     print(page[7]?.name ?? "no such product")
 
-    let offers = try await lists.getOrCompute("offers", policy: .init(tags: ["prices"])) {
+    let priced = client.keyspace("priced:", of: [Product].self, policy: .init(tags: ["prices"]))
+    let offers = try await priced.getOrCompute("offers") {
         try await database.bestsellers()
     }
     try await database.save(Product(name: "Lamp", price: 30), as: id)
     try await client.invalidate(tag: "prices")
     print(offers)
 
-    for try await (id, product) in products.values(matching: GrepQuery("Lamp")) {
+    for try await (id, product) in products.values(matching: "Lamp") {
         print(id, product.price)
     }
 
-    let count = try await products.delete(matching: GrepQuery("Lamp"))
+    let count = try await products.delete(matching: "Lamp")
     print("deleted \(count) products")
     try await client.bytes.delete(prefix: "sessions:")
 }

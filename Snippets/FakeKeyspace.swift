@@ -2,36 +2,32 @@
 
 import Grepvine
 
-actor FakeKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
-    private var values: [[UInt8]: Value] = [:]
+actor FakeKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspaceProtocol {
+    private var values: [ID: Value] = [:]
 
-    func get(_ id: some GrepvineBytesConvertible) -> Value? { values[id.grepvineBytes] }
+    func get(_ id: ID) -> Value? { values[id] }
 
     func set(
-        _ id: some GrepvineBytesConvertible, _ value: Value, expiration: GrepvineExpiration,
-        retrying version: GrepvineVersion?
+        _ id: ID, _ value: Value, expiration: GrepvineExpiration, retrying version: GrepvineVersion?
     ) -> GrepvineWriteReceipt {
-        values[id.grepvineBytes] = value
+        values[id] = value
         return GrepvineWriteReceipt()
     }
 
-    func delete(_ id: some GrepvineBytesConvertible, retrying version: GrepvineVersion?)
-        -> GrepvineWriteReceipt
-    {
-        GrepvineWriteReceipt(existed: values.removeValue(forKey: id.grepvineBytes) != nil)
+    func delete(_ id: ID, retrying version: GrepvineVersion?) -> GrepvineWriteReceipt {
+        values[id] = nil
+        return GrepvineWriteReceipt()
     }
 
-    func getOrCompute(
-        _ id: some GrepvineBytesConvertible, policy: GrepvineComputePolicy,
-        _ compute: @escaping @Sendable () async throws -> Value
-    ) async throws -> Value {
-        if let value = values[id.grepvineBytes] { return value }
-        let value = try await compute()
-        values[id.grepvineBytes] = value
-        return value
+    func getOrCompute(_ id: ID, _ compute: @escaping @Sendable () async throws -> Value?)
+        async throws -> Value?
+    {
+        if let value = values[id] { return value }
+        values[id] = try await compute()
+        return values[id]
     }
 }
 
-let prices: any GrepvineKeyspaceProtocol<Int> = FakeKeyspace<Int>()
+let prices: any GrepvineKeyspaceProtocol<String, Int> = FakeKeyspace()
 try await prices.set("lamp", 40)
 print(try await prices.getOrCompute("lamp") { 35 })

@@ -49,10 +49,10 @@ struct User: Codable {
 }
 
 func printUsers(_ client: GrepvineClient) async throws {
-    let users = client.keyspace("users:", of: User.self)
+    let users = client.keyspace("users:", of: User.self, id: Int.self)
     for try await case .update(let change) in users.changes() {
         guard let id = users.id(of: change.key) else { continue }
-        print(id, try users.value(of: change)?.name ?? "was deleted")
+        print(id, try users.value(of: change)?.name ?? "is gone")
     }
 }
 

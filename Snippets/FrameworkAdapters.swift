@@ -37,13 +37,13 @@ struct PersistStore: Sendable {
 
     func remove(_ key: String) async throws { try await values(Data.self).delete(key) }
 
-    private func values<Value: Codable>(_ type: Value.Type) -> GrepvineKeyspace<Value> {
+    private func values<Value: Codable>(_ type: Value.Type) -> GrepvineKeyspace<String, Value> {
         client.keyspace(prefix, of: type).with(consistency: .quorum)
     }
 }
 
 struct JSONCache: Sendable {
-    private let values: GrepvineKeyspace<[UInt8]>
+    private let values: GrepvineKeyspace<String, [UInt8]>
 
     init(client: GrepvineClient) {
         values = client.keyspace("cache:", of: [UInt8].self, contentType: .json)
@@ -63,7 +63,7 @@ struct JSONCache: Sendable {
 }
 
 struct SessionStore: Sendable {
-    let sessions: GrepvineKeyspace<[String: String]>
+    let sessions: GrepvineKeyspace<String, [String: String]>
     /// The time after its last use at which a session expires.
     var idleTimeout = Duration.seconds(12 * 3600)
 

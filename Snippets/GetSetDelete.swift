@@ -26,6 +26,8 @@ try await withGrepvineClient(configuration) { client in
     if let ttl = try await client.bytes.timeToLive(of: "session") { print(ttl) }
     try await client.bytes.setExpiration(of: "session", to: .never)
 
-    let deleted = try await strings.delete("greeting")
-    print(deleted.existed ? "deleted" : "not found")
+    // Only a conditional delete finds out whether the key had a value.
+    try await client.bytes.delete("session")
+    let receiptIfPresent = try await strings.delete("greeting", if: .present)
+    print(receiptIfPresent == nil ? "not found" : "deleted")
 }

@@ -2,7 +2,7 @@
 
 import Grepvine
 
-func store(_ name: String, as id: String, in names: GrepvineKeyspace<String>) async throws {
+func store(_ name: String, as id: String, in names: GrepvineKeyspace<String, String>) async throws {
     do {
         try await names.with(timeout: .seconds(1)).set(id, name)
     } catch let error as GrepvineError where error.isRetryable {

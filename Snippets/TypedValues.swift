@@ -1,5 +1,6 @@
 // Codable values, keyspaces and batches.
 
+import Foundation
 import Grepvine
 
 struct User: Codable {
@@ -7,12 +8,15 @@ struct User: Codable {
     var visits = 0
 }
 
-let configuration = GrepvineClientConfiguration(seeds: [
-    GrepvineAddress(host: "127.0.0.1", port: 7946)
-])
+/// A stand-in for a type with a binary format of its own, such as a Protocol Buffers message.
+struct Order {
+    var serializedBytes: [UInt8]
+}
+
+let configuration = GrepvineClientConfiguration(seeds: ["127.0.0.1:7946"])
 
 try await withGrepvineClient(configuration) { client in
-    let users = client.keyspace("users:", of: User.self)
+    let users = client.keyspace("users:", of: User.self, id: Int.self)
     try await users.set(7, User(name: "Ada"), expiration: .after(.seconds(3600)))
     print(try await users.get(7)?.name ?? "not found")
 
@@ -29,6 +33,11 @@ try await withGrepvineClient(configuration) { client in
     }
 
     for try await id in users.ids() { print(id) }
+
+    let codec = GrepvineCodec<Order>(
+        encode: { $0.serializedBytes }, decode: { Order(serializedBytes: $0) })
+    let orders = client.keyspace("orders:", id: UUID.self, codec: codec)
+    try await orders.set(UUID(), Order(serializedBytes: [8, 1]))
 
     try await client.strings.set(["a": "1", "b": "2"]).throwIfFailed()
     let values = try await client.strings.get(["a", "b", "c"])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the Swift library's near cache, embedded node, tags and calls per second of CPU time.
+"""Measures the Swift library's near cache, embedded node, computed values and calls per CPU second.
 
 Three nodes share one core and the client runs on another. The embedded nodes and their clients use
 all cores. With --old, a previous binary's client calls the same nodes in alternating rounds. The
@@ -22,6 +22,8 @@ HIT_GOAL, EMBEDDED_GOAL, RATE_GOAL = 300, 10, 2
 INVALIDATION_GOAL_MILLISECONDS = 10
 # The most that a tag may multiply the CPU time of a hit.
 TAG_GOAL = 1.5
+# The most CPU time that a hit of getOrCompute may take, as a multiple of a get's.
+COMPUTE_GOAL = 1.5
 
 
 def measure(*arguments):
@@ -90,6 +92,14 @@ def tags(table):
               tagged <= TAG_GOAL * untagged)
 
 
+def compute(table, cluster):
+    times = measure("compute", *[node.rpc for node in cluster.members])
+    hit, get = times["compute-hit"], times["plain-get"]
+    table.row("CPU time of a hit of getOrCompute; of a get", f"{hit / 1e3:.1f} µs",
+              f"{get / 1e3:.1f} µs", f"{hit / get:.2f}", f"<={COMPUTE_GOAL}",
+              hit <= COMPUTE_GOAL * get)
+
+
 def rate(table, cluster, binaries, rounds):
     for test in "get", "set":
         samples = [[] for _ in binaries]
@@ -109,6 +119,8 @@ def main(options, stack, _):
     table, cluster = Table(), loaded_cluster(stack, BINARY, 3)
     if "near-cache" in options.only:
         near_cache(table, cluster)
+    if "compute" in options.only:
+        compute(table, cluster)
     if "rate" in options.only:
         rate(table, cluster, comparison.builds(options).values(), options.rounds)
     stack.close()
@@ -120,6 +132,6 @@ def main(options, stack, _):
 
 if __name__ == "__main__":
     parser = comparison.argument_parser(__doc__, has_old=True, rounds=7)
-    parts = ["near-cache", "rate", "embedded"]
+    parts = ["near-cache", "compute", "rate", "embedded"]
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
     comparison.run(parser.parse_args(), main)

@@ -45,7 +45,6 @@ extension GrepvineWriteReceipt: CustomStringConvertible {
     /// The version and, unless the write was conditional, the number of acknowledgements.
     public var description: String {
         "version \(version)" + (owners > 0 ? ", acknowledged by \(acks) of \(owners)" : "")
-            + (existed ? "" : ", the key did not exist")
     }
 }
 

@@ -6,11 +6,10 @@ public import GrepvineDistCore
     public import Foundation
 #endif
 
-/// A value that can be an ID, a prefix, a message or an argument of a command.
+/// A value that can be a prefix, a message, the name of a lease or an argument of a command.
 ///
-/// Strings, `Int`, `Int64`, `UInt64` and `Double` stand for their text in UTF-8. `[UInt8]`, `Data`
-/// and `GrepvineKey` stand for their bytes. A `LosslessStringConvertible` type can conform without
-/// further code.
+/// Strings, numbers and `UUID` stand for their text in UTF-8. `[UInt8]`, `Data` and `GrepvineKey`
+/// stand for their bytes. A `LosslessStringConvertible` type can conform without further code.
 public protocol GrepvineBytesConvertible: Sendable {
     /// The bytes that are sent for this value.
     var grepvineBytes: [UInt8] { get }
@@ -41,12 +40,4 @@ extension GrepvineKey: GrepvineBytesConvertible {
 
     /// The key decoded as UTF-8, or nil if it is not valid UTF-8.
     public var text: String? { String(validating: bytes, as: UTF8.self) }
-}
-
-extension Dictionary where Key == GrepvineKey {
-    /// The value for the key that has the bytes of an ID.
-    @_disfavoredOverload
-    public subscript(id: some GrepvineBytesConvertible) -> Value? {
-        self[GrepvineKey(id.grepvineBytes)]
-    }
 }

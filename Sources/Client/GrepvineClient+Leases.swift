@@ -21,36 +21,37 @@ extension GrepvineClient {
     ///     independent of that key's value, and is never evicted.
     ///   - ttl: How long the lease lasts without renewal, for example after its holder crashes.
     ///     Must be positive, and counts as at most a day.
-    ///   - acquireTimeout: How long to wait while another client holds the lease.
+    ///   - acquireTimeout: How long to keep trying while another client holds the lease, or the
+    ///     cluster cannot grant it. With zero, the call tries once.
     ///   - body: The work to do while holding the lease. It runs on the caller's actor, and its
     ///     reads bypass the near cache, so that it sees the writes of the previous holder.
     /// - Returns: The result of `body`.
     /// - Throws: The error thrown by `body`, `CancellationError`, or `leaseLost` if the lease ended
     ///   while `body` ran. After any other ``GrepvineError``, `body` has not run: `conflict` means
-    ///   that the lease was not acquired in time.
+    ///   that another client still held the lease, and any other code is that of the last attempt.
     public func withLease<Value: Sendable>(
         _ name: some GrepvineBytesConvertible, ttl: Duration = .seconds(30),
         acquireTimeout: Duration = .seconds(60), _ body: (GrepvineLease) async throws -> Value
     ) async throws -> Value {
+        defer { keepCallerIsolation() }
         let ttl = min(ttl.clamped, ComputeCommand.maxLockTTL)
         guard ttl > .zero else {
             throw GrepvineError.notApplied(
                 .badRequest, "the time to live is \(ttl), it must be positive; nothing was sent")
         }
-        let holder = UInt64.random(in: 0 ... .max)
+        var claim = LeaseClaim(self, GrepvineKey(name.grepvineBytes), ttl: ttl)
         let (lease, start) = try await observe(.acquireLease) {
-            try await acquire(
-                GrepvineKey(name.grepvineBytes), holder, ttl,
-                until: SystemClock.instant() + acquireTimeout)
+            try await claim.acquire(until: SystemClock.instant() + acquireTimeout)
         }
         let result: Result<(value: Value, validUntil: Instant), any Error>
         do {
-            result = .success(try await runWhileRenewing(lease, holder, ttl, from: start, body))
+            result = .success(
+                try await runWhileRenewing(lease, claim.holder, ttl, from: start, body))
         } catch {
             result = .failure(error)
         }
         let end = SystemClock.instant()
-        let wasHeld = await release(lease.name, holder)
+        let wasHeld = await claim.release()
         let (value, validUntil) = try result.get()
         guard wasHeld ?? (end < validUntil) else {
             throw GrepvineError.leaseLost("lease \(lease.name) was lost before its release")
@@ -66,10 +67,6 @@ extension GrepvineClient {
     ) async throws -> (value: Value, validUntil: Instant) {
         try Task.checkCancellation()
         let renewal = AtomicCommand(lock: .renew(holder: holder, ttl: max(ttl, .milliseconds(1))))
-        guard SystemClock.instant() < start + Self.usablePart(of: ttl) else {
-            throw GrepvineError.notApplied(
-                .conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
-        }
         let renewedAt = Mutex(start)
         // The task is unstructured, because `body` may go on working after a cancellation.
         let renewer = Task<Value, any Error> {
@@ -100,7 +97,8 @@ extension GrepvineClient {
         return (value, renewedAt.withLock { $0 } + ttl)
     }
 
-    private static func usablePart(of ttl: Duration) -> Duration {
+    /// The part of a lease's TTL after which its holder must stop working.
+    static func usablePart(of ttl: Duration) -> Duration {
         Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
     }
 
@@ -120,36 +118,6 @@ extension GrepvineClient {
                 try await renew(name, command, ttl, until: start + Self.usablePart(of: ttl))
             }
             renewed(start)
-        }
-    }
-
-    /// Acquires the lease and returns it with the time at which the successful request was sent.
-    private func acquire(
-        _ name: GrepvineKey, _ holder: UInt64, _ ttl: Duration, until deadline: Instant
-    ) async throws -> (GrepvineLease, Instant) {
-        let command = AtomicCommand(
-            lock: .acquire(holder: holder, ttl: max(ttl, .milliseconds(1)), replacing: nil))
-        var backoff = Backoff(from: .milliseconds(10), to: .milliseconds(500))
-        while true {
-            try Task.checkCancellation()
-            let start = SystemClock.instant()
-            do {
-                // Cancellation must not abandon the request, or the release could overtake it.
-                let attempt = Task { try await KeyOperations(self).execute(command, on: name) }
-                if case .status(let text) = try await attempt.value.reply,
-                    let token = GrepvineVersion(text)
-                {
-                    return (GrepvineLease(name: name, token: token), start)
-                }
-            } catch let failure as GrepvineError where !failure.isDefinite {
-                await release(name, holder)
-                throw failure.with(.notApplied)
-            }
-            let delay = backoff.next().jittered(by: 0.25)
-            guard SystemClock.instant() + delay < deadline else {
-                throw GrepvineError.notApplied(.conflict, "lease \(name) is held by another client")
-            }
-            try await Task.sleep(for: delay)
         }
     }
 
@@ -173,26 +141,6 @@ extension GrepvineClient {
         }
         throw GrepvineError.notApplied(
             .conflict, "lease \(name) was lost before it could be renewed\(reason)")
-    }
-
-    /// Releases the lease from an unstructured task, which runs even if this one was cancelled.
-    /// A second attempt can use another node if the first one fails.
-    ///
-    /// - Returns: Whether the lease was still held; nil if that is unknown.
-    @discardableResult
-    private func release(_ name: GrepvineKey, _ holder: UInt64) async -> Bool? {
-        let command = AtomicCommand(lock: .release(holder: holder, nil))
-        return try? await observe(.releaseLease) {
-            try await Task<Bool?, any Error> {
-                do {
-                    return try await KeyOperations(self).execute(command, on: name).reply == .ok
-                } catch let failure as GrepvineError where failure.isTransient {
-                    let wasHeld =
-                        try await KeyOperations(self).execute(command, on: name).reply == .ok
-                    return wasHeld || failure.isDefinite ? wasHeld : nil
-                }
-            }.value
-        }
     }
 }
 

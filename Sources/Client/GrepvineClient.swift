@@ -8,14 +8,13 @@ import Synchronization
 /// node, shared by all calls, and is safe to use from concurrent tasks. It follows the cluster as
 /// nodes join and leave, even after all of its seeds have left.
 ///
-/// Keys are read and written through a ``GrepvineKeyspace``, which ``keyspace(_:of:contentType:)``,
+/// Keys are read and written through a ``GrepvineKeyspace``, which ``keyspace(_:of:id:policy:contentType:)``,
 /// ``strings`` and ``bytes`` return.
 ///
 /// The client must be running while it is used. `withGrepvineClient` runs one for the duration of a
 /// closure. A long-lived service shares one client, and awaits `run()` in a task:
 ///
-///     let seed = GrepvineAddress(host: "10.0.0.1", port: 7946)
-///     let client = GrepvineClient(GrepvineClientConfiguration(seeds: [seed]))
+///     let client = GrepvineClient(GrepvineClientConfiguration(seeds: ["10.0.0.1:7946"]))
 ///     try await withThrowingTaskGroup { group in
 ///         group.addTask { try await client.run() }
 ///         …
@@ -210,9 +209,9 @@ extension GrepvineClient {
         try await Task.sleep(for: backoff.delay(doublings: exponent).jittered(by: 1))
     }
 
-    /// Sends the request that closes a stream, without waiting for the node. An error is ignored: a
-    /// stopped client has closed the connection, and so the stream.
-    func closeStream(with request: Request, on connection: UInt64, timeout: Duration? = nil) {
+    /// Sends a request that ends something on one connection, such as a stream, without waiting for
+    /// the node. An error is ignored, because it means that the connection has closed.
+    func sendAndForget(_ request: Request, on connection: UInt64, timeout: Duration? = nil) {
         let timeout = timeout ?? configuration.timeout
         _ = try? submit(request, to: .connection(connection), timeout: timeout, isInternal: true)
     }
@@ -233,11 +232,7 @@ extension GrepvineClient {
         let dispatcher = try lifecycle.dispatcher()
         if instruments != nil { call.operation = ObservedOperation.current }
         if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return }
-        if dispatcher.isStopping { throw .clientShutDown }
-        throw GrepvineError.notApplied(
-            .overloaded,
-            "the client's submission queue is full (\(dispatcher.submissions.capacity)"
-                + " calls); nothing was sent")
+        throw .clientShutDown
     }
 
     /// Waits for the reply to a call, which can be done once.

@@ -74,9 +74,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The delays between attempts to connect to a node. The delay doubles with each failure, and
     /// jitter shortens it by up to half. Must be positive; defaults to 50 milliseconds to 1 second.
     public var reconnectDelay = Duration.milliseconds(50) ... .seconds(1)
-    /// The maximum number of calls in flight per node, and of calls waiting for the topology.
-    /// Further calls fail with `overloaded`, except that calls for several keys wait. Must be at
-    /// least 1, and counts as at most 2³⁰; defaults to 1,024.
+    /// The maximum number of calls in flight per node. Further calls wait within their timeouts.
+    /// Must be at least 1, and counts as at most 2³⁰; defaults to 1,024.
     public var maxInFlight = 1024
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
     /// MiB, fits a 16 MiB value and its key. A near cache needs at least 2 MiB.
@@ -111,6 +110,19 @@ public struct GrepvineClientConfiguration: Sendable {
         self.cluster = cluster
     }
 
+    /// Creates a configuration from seeds in the form `host`, `host:port` or `[address]:port`. The
+    /// default port is 7946. `run()` fails with `bad-configuration` if a port is invalid.
+    @_disfavoredOverload
+    public init(seeds: [String], cluster: String? = nil) {
+        let addresses = seeds.map {
+            GrepvineAddress($0) ?? GrepvineAddress("\($0):\(Self.defaultPort)")
+                ?? GrepvineAddress(host: $0, port: Self.defaultPort)
+        }
+        self.init(seeds: addresses, cluster: cluster)
+    }
+
+    private static let defaultPort: UInt16 = 7946
+
     /// Creates a configuration that sends every request to `proxy`, a load balancer or a single
     /// node. `cluster` is the expected cluster name, or nil to accept any.
     public init(proxy: GrepvineAddress, cluster: String? = nil) {
@@ -136,6 +148,10 @@ extension GrepvineClientConfiguration {
     var validationError: String? {
         if seeds.isEmpty, case .direct = routing {
             return "no seeds are configured; specify at least one node, such as 127.0.0.1:7946"
+        }
+        // An IPv6 address has at least two colons, and any other host has none.
+        if let seed = seeds.first(where: { $0.host.isEmpty || $0.host.count { $0 == ":" } == 1 }) {
+            return "the seed \"\(seed.host)\" is not a host with a port from 0 to 65535"
         }
         if zone?.isEmpty == true { return "zone is empty; use nil for a client without a zone" }
         if maxInFlight < 1 { return "maxInFlight is \(maxInFlight), the minimum is 1" }

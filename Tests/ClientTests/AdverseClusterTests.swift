@@ -34,7 +34,7 @@ struct AdverseClusterTests {
         try await withGrepvineClient(configuration) { client in
             let key = cluster.key(ownedBy: 1)
             // The claim must also hold for the connections that follow a failed one.
-            while (try? await client.strings.get(key)) == nil
+            while (try? await client.stringsByKey.get(key)) == nil
                 || cluster.nodes[1...3].contains(where: { $0.hellos.all.count < 2 })
             {
                 try await Task.sleep(for: .milliseconds(20))
@@ -43,7 +43,7 @@ struct AdverseClusterTests {
                 cluster.nodes.map(\.closed.all.count).reduce(0, +)
             }
             let before = abandonedConnections()
-            for _ in 0..<30 { #expect(try await client.strings.get(key) == "n1") }
+            for _ in 0..<30 { #expect(try await client.stringsByKey.get(key) == "n1") }
             #expect(abandonedConnections() - before < 30)
         }
     }
@@ -57,7 +57,7 @@ struct AdverseClusterTests {
             let client = try cluster.makeClient { $0.extendTimeouts() }
             let page = [UInt8](repeating: 7, count: 64 << 10)
             let rival = try await client.withLease("job", ttl: .seconds(600)) { _ in
-                for number in 0..<512 { _ = try? await client.bytes.set(number, page) }
+                for number in 0..<512 { _ = try? await client.bytes.set("\(number)", page) }
                 return await thrown {
                     try await client.withLease("job", acquireTimeout: .zero) { _ in }
                 }

@@ -26,32 +26,29 @@ struct ApplicationCodeTests {
     }
 
     private actor FakeUsers: GrepvineKeyspaceProtocol {
-        private var users: [[UInt8]: User] = [:]
+        private var users: [Int: User] = [:]
 
-        func get(_ id: some GrepvineBytesConvertible) -> User? { users[id.grepvineBytes] }
+        func get(_ id: Int) -> User? { users[id] }
 
         func set(
-            _ id: some GrepvineBytesConvertible, _ value: User, expiration: GrepvineExpiration,
+            _ id: Int, _ value: User, expiration: GrepvineExpiration,
             retrying version: GrepvineVersion?
         ) -> GrepvineWriteReceipt {
-            users[id.grepvineBytes] = value
+            users[id] = value
             return GrepvineWriteReceipt()
         }
 
-        func delete(_ id: some GrepvineBytesConvertible, retrying version: GrepvineVersion?)
-            -> GrepvineWriteReceipt
-        {
-            GrepvineWriteReceipt(existed: users.removeValue(forKey: id.grepvineBytes) != nil)
+        func delete(_ id: Int, retrying version: GrepvineVersion?) -> GrepvineWriteReceipt {
+            users[id] = nil
+            return GrepvineWriteReceipt()
         }
 
         func getOrCompute(
-            _ id: some GrepvineBytesConvertible, policy: GrepvineComputePolicy,
-            _ compute: @escaping @Sendable @concurrent () async throws -> User
-        ) async throws -> User {
-            if let user = get(id) { return user }
-            let user = try await compute()
-            users[id.grepvineBytes] = user
-            return user
+            _ id: Int, _ compute: @escaping @Sendable @concurrent () async throws -> User?
+        ) async throws -> User? {
+            if let user = users[id] { return user }
+            users[id] = try await compute()
+            return users[id]
         }
     }
 
@@ -77,10 +74,10 @@ struct ApplicationCodeTests {
             name.isEmpty ? nil : User(name: name)
         }
         try await withSingleNode { client in
-            let users = client.keyspace("users:", of: User.self)
+            let users = client.keyspace("users:", of: User.self, id: Int.self)
             let text = try await client.strings.getOrCompute("motto") { "hello" }
             let ada = try await users.getOrCompute(1) { User(name: "Ada") }
-            let alan = try await users.getOrCompute(2, policy: .init(tags: ["users"])) {
+            let alan = try await users.with(policy: .init(tags: ["users"])).getOrCompute(2) {
                 let name = "Alan"
                 return User(name: name)
             }
@@ -120,7 +117,7 @@ struct ApplicationCodeTests {
     @Test("replies, messages, changes and counts print as text")
     func descriptions() async throws {
         try await withSingleNode { client in
-            let users = client.keyspace("users:", of: User.self)
+            let users = client.keyspace("users:", of: User.self, id: Int.self)
             let receipt = try await users.set(1, User(name: "Ada"))
             let replies = try await client.execute(transaction: [
                 ["SET", "k", "lamps"], ["STRLEN", "k"], ["MGET", "k", "none"],
@@ -144,23 +141,32 @@ struct ApplicationCodeTests {
 
     @Test("a fake can take the place of a keyspace")
     func fake() async throws {
-        func exercise(_ users: any GrepvineKeyspaceProtocol<User>) async throws {
+        @Sendable func find(_ name: String) async throws -> User? {
+            name.isEmpty ? nil : User(name: name)
+        }
+        func exercise(_ users: any GrepvineKeyspaceProtocol<Int, User>) async throws {
             try await users.set(1, User(name: "Ada"))
             let cached = try await users.getOrCompute(1) { User(name: "Alan") }
-            let deletion = try await users.delete(1)
+            try await users.delete(1)
             let deleted = try await users.get(1)
             let computed = try await users.getOrCompute(1) { User(name: "Grace") }
-            #expect(deletion.existed && deleted == nil)
+            let nobody = try await users.getOrCompute(2) { try await find("") }
+            #expect(deleted == nil && nobody == nil)
             #expect([cached.name, computed.name] == ["Ada", "Grace"])
+            for id in [7, 8, 9] { try await users.set(id, User(name: "Alan")) }
+            try await users.delete([7, 8, 9]).throwIfFailed()
+            #expect(try await users.get([1, 7, 8, 9]) == [1: User(name: "Grace")])
         }
         try await exercise(FakeUsers())
-        try await withSingleNode { try await exercise($0.keyspace("users:", of: User.self)) }
+        try await withSingleNode {
+            try await exercise($0.keyspace("users:", of: User.self, id: Int.self))
+        }
     }
 
     @Test("an empty search deletes nothing, although the keyspace has a prefix")
     func emptySearch() async throws {
         try await withSingleNode { client in
-            let users = client.keyspace("users:", of: User.self)
+            let users = client.keyspace("users:", of: User.self, id: Int.self)
             try await users.set(1, User(name: "Ada"))
             let error = await thrown { try await users.delete(matching: GrepQuery("")) }
             let user = try await users.get(1)

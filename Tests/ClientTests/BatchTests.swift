@@ -23,7 +23,7 @@ struct BatchTests {
 
             let deleted = try await client.strings.delete(["k1", "k1", "none"])
             try deleted.throwIfFailed()
-            #expect(deleted.receipts.mapValues(\.existed) == ["k1": true, "none": false])
+            #expect(deleted.receipts.keys.sorted() == ["k1", "none"])
         }
     }
 
@@ -55,7 +55,9 @@ struct BatchTests {
             _ = try await client.strings.get("topology")
             let earlier = cluster.nodes.map(\.data.count)
             cluster.nodes[0].onRequest { _ in .hold }
-            let batch = Task { await throwsCancellation { try await client.strings.delete(keys) } }
+            let batch = Task {
+                await throwsCancellation { try await client.stringsByKey.delete(keys) }
+            }
             await cluster.nodes[1].data(earlier[1] + 20)
             await cluster.nodes[0].data(earlier[0] + 2)
             batch.cancel()
@@ -73,11 +75,16 @@ struct BatchTests {
         configuration.maxInFlight = 8
         let keys = (0..<10).map { GrepvineKey("k\($0)") }
         try await withGrepvineClient(configuration) { client in
-            let result = try await client.strings.with(timeout: .milliseconds(300)).delete(keys)
+            let result = try await client.stringsByKey.with(timeout: .milliseconds(300)).delete(
+                keys)
             #expect(result.errors.values.map(\.code) == Array(repeating: .timedOut, count: 10))
             let indefinite = result.errors.filter { !$0.value.isDefinite }.keys
             let sent = await cluster.nodes[0].data(indefinite.count).map(\.request)
-            #expect(indefinite.count <= 2 && Set(sent) == Set(indefinite.map { .delete($0, nil) }))
+            #expect(
+                indefinite.count <= 2
+                    && Set(sent)
+                        == Set(indefinite.map { .delete($0, nil, reportsExistence: false) })
+            )
         }
     }
 
@@ -101,7 +108,7 @@ struct BatchTests {
         }
         defer { replies.cancel() }
         let result = try await withGrepvineClient(configuration) {
-            try await $0.strings.with(timeout: timeout).delete(keys)
+            try await $0.stringsByKey.with(timeout: timeout).delete(keys)
         }
         #expect(result.errors.isEmpty == (timeout == nil))
     }

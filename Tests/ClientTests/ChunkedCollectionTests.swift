@@ -159,7 +159,8 @@ struct ChunkedCollectionTests {
     func reservedKey() async throws {
         try await withNode { client in
             let chunk = InternalKey.chunk(Array("name".utf8), of: "k")
-            #expect(await thrown { try await client.strings.delete(chunk) }?.code == .badRequest)
+            #expect(
+                await thrown { try await client.stringsByKey.delete(chunk) }?.code == .badRequest)
         }
     }
 }

@@ -5,42 +5,80 @@ import Testing
 
 @Suite("Client limits", .timeLimit(.minutes(5)))
 struct ClientLimitTests {
-    @Test("a call beyond maxInFlight fails as overloaded and the other calls complete")
-    func inFlight() async throws {
+    /// Runs `body` with a client that may have one call in flight to a node that holds them.
+    private func withOneCallInFlight(
+        _ body: (GrepvineClient, FakeNode) async throws -> Void
+    ) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
-        configuration.maxInFlight = 2
-        try await withGrepvineClient(configuration) { client in
-            async let first = client.strings.get("a")
-            async let second = client.strings.get("b")
-            let held = await cluster.nodes[0].data(2)
-            let failure = await thrown { try await client.strings.set("c", "v") }
-            #expect(failure?.code == .overloaded)
-            #expect(failure?.isDefinite == true)
-            #expect(failure?.message.contains("the limit is 2") == true)
-            for exchange in held { cluster.nodes[0].reply(exchange, .entry(nil)) }
-            let values = try await [first, second]
-            #expect(values == [nil, nil])
-        }
-        #expect(cluster.nodes[0].data.count == 2)
+        configuration.maxInFlight = 1
+        try await withGrepvineClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
 
-    @Test("calls that wait for the topology count towards maxInFlight")
-    func parked() async throws {
-        let node = try FakeNode(1)
-        defer { node.stop() }
-        var configuration = GrepvineClientConfiguration.untimed(seeds: [node.address])
-        configuration.maxInFlight = 1
-        try await withGrepvineClient(configuration) { client in
-            let waiting = Task { await throwsCancellation { try await client.strings.get("a") } }
-            await node.requests.count(1)
-            let failure = await thrown { try await client.strings.get("b") }
-            #expect(failure?.code == .overloaded)
-            waiting.cancel()
-            #expect(await waiting.value)
+    @Test("calls beyond maxInFlight wait, also for the topology, and are sent one by one")
+    func inFlight() async throws {
+        try await withOneCallInFlight { client, node in
+            let calls = (0..<20).map { number in Task { try await client.strings.get("\(number)") }
+            }
+            for count in 1...calls.count {
+                let received = await node.data(count)
+                try #require(received.count == count)
+                node.reply(received[count - 1], .entry(FakeCluster.entry("v")))
+            }
+            for call in calls { #expect(try await call.value == "v") }
         }
+    }
+
+    @Test("a call that waits for capacity ends at its timeout or cancellation, and is not sent")
+    func waitingCall() async throws {
+        try await withOneCallInFlight { client, node in
+            async let first = client.strings.get("a")
+            let held = await node.data(1)
+            let cancelled = Task {
+                await throwsCancellation { try await client.strings.set("b", "v") }
+            }
+            let failure = await thrown {
+                try await client.strings.with(timeout: .milliseconds(50)).set("c", "v")
+            }
+            cancelled.cancel()
+            #expect(await cancelled.value)
+            #expect(failure?.code == .timedOut && failure?.isDefinite == true)
+            #expect(failure?.message.contains("the limit is 1 (maxInFlight)") == true)
+            node.onRequest { _ in .reply(.entry(nil)) }
+            node.reply(held[0], .entry(nil))
+            _ = try await [first, client.strings.get("d")]
+            #expect(node.dataRequests == [.get("a", nil), .get("d", nil)])
+        }
+    }
+
+    @Test("getOrCompute does not take the client's own limit for an outage")
+    func computationBehindLimit() async throws {
+        try await withOneCallInFlight { client, node in
+            let blocker = Task { try await client.strings.get("a") }
+            defer { blocker.cancel() }
+            await node.data(1)
+            let cache = client.strings.with(timeout: .milliseconds(200))
+            let single = await thrown { try await cache.getOrCompute("k") { "computed" } }
+            let batch = await thrown { try await cache.getOrCompute(["k"]) { _ in [:] } }
+            #expect([single?.code, batch?.code] == [.timedOut, .timedOut])
+        }
+    }
+
+    @Test("writes wait for room in the output buffer")
+    func outputBuffer() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
+        configuration.maxFrame = 8192
+        try await withGrepvineClient(configuration) { client in
+            let value = [UInt8](repeating: 1, count: 7000)
+            let calls = (0..<100).map { key in Task { try await client.bytes.set("\(key)", value) }
+            }
+            for call in calls { _ = try await call.value }
+        }
+        #expect(cluster.nodes[0].data.count == 100)
     }
 
     @Test("a request larger than maxFrame is rejected before it is sent")
@@ -65,7 +103,7 @@ struct ClientLimitTests {
         defer { cluster.stop() }
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let key = GrepvineKey([UInt8](repeating: 1, count: count))
-            let failure = await thrown { try await client.strings.delete(key) }
+            let failure = await thrown { try await client.stringsByKey.delete(key) }
             #expect(failure?.isDefinite == true)
         }
         #expect(cluster.nodes[0].requests.all.isEmpty)

@@ -22,7 +22,7 @@ struct ClusterTimeTests {
         }
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             for owner in 0..<3 {
-                _ = try await client.strings.with(consistency: .quorum).get(
+                _ = try await client.stringsByKey.with(consistency: .quorum).get(
                     cluster.key(ownedBy: owner))
             }
             for node in cluster.nodes { _ = try await client.settings(of: node.address) }
@@ -41,7 +41,7 @@ struct ClusterTimeTests {
         arguments: [-5400, 90])
     func relative(seconds: Int) async throws {
         try await withOwners(ahead: .seconds(seconds)) { client, cluster in
-            try await client.bytes.with(consistency: .quorum).set(
+            try await client.allKeys.with(consistency: .quorum).set(
                 Self.key, [1], expiration: .after(.seconds(60)))
             let requests = cluster.nodes.flatMap(\.dataRequests)
             #expect(
@@ -54,7 +54,7 @@ struct ClusterTimeTests {
     @Test("without skew the client coordinates the write and adds the TTL to its timestamp")
     func synchronisedClocks() async throws {
         try await withOwners(ahead: .zero) { client, cluster in
-            try await client.bytes.with(consistency: .all).set(
+            try await client.allKeys.with(consistency: .all).set(
                 Self.key, [1], expiration: .after(.seconds(60)))
             let records = written(cluster)
             #expect(records.count == 3)
@@ -76,7 +76,7 @@ struct ClusterTimeTests {
                     return .reply(.entry(entry))
                 }
             }
-            let time = try #require(try await client.bytes.timeToLive(of: Self.key))
+            let time = try #require(try await client.allKeys.timeToLive(of: Self.key))
             #expect(time <= .seconds(1000) && time > .seconds(900))
         }
     }

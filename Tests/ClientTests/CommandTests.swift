@@ -174,7 +174,7 @@ struct CommandTests {
             try await client.strings.set("outside", "even")
             var query = GrepQuery("even")
             let found = try await words.values(matching: query).collected()
-            #expect(found.map(\.id.text) == all.filter { $0.1 == "even" }.map(\.0))
+            #expect(found.map(\.id) == all.filter { $0.1 == "even" }.map(\.0))
             #expect(found.allSatisfy { $0.value == "even" })
             #expect(try await words.delete(matching: query) == 150)
             #expect(

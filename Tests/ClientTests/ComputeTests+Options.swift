@@ -8,7 +8,7 @@ extension ComputeTests {
     private func read(_ client: GrepvineClient, _ work: Gated) async throws -> String {
         let policy = GrepvineComputePolicy(
             expiration: .after(.seconds(600)), staleWhileRevalidate: .seconds(3600))
-        return try await client.strings.getOrCompute("k", policy: policy, work.compute)
+        return try await client.strings.with(policy: policy).getOrCompute("k", work.compute)
     }
 
     @Test("a stale value is returned at once and refreshed by one client")
@@ -45,7 +45,7 @@ extension ComputeTests {
         try await withClients { client, _ in
             let policy = GrepvineComputePolicy(
                 expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(Int64.max))
-            _ = try await client.bytes.getOrCompute("k", policy: policy) { [1] }
+            _ = try await client.bytes.with(policy: policy).getOrCompute("k") { [1] }
             #expect(try await client.bytes.get("k") == [1])
         }
     }
@@ -71,7 +71,7 @@ extension ComputeTests {
                 Journal<Void>(), GrepvineComputePolicy(notFoundTTL: .seconds(600))
             )
             func read(_ client: GrepvineClient) async throws -> [UInt8]? {
-                try await client.bytes.getOrCompute("k", policy: policy) {
+                try await client.bytes.with(policy: policy).getOrCompute("k") {
                     runs.add(())
                     return nil
                 }
@@ -83,7 +83,9 @@ extension ComputeTests {
             #expect(try await read(first) == nil)
             #expect(runs.all.count == 2)
             // A call that needs a value does not accept the result.
-            let needed: [UInt8] = try await second.bytes.getOrCompute("k", policy: policy) { [1] }
+            let needed: [UInt8] = try await second.bytes.with(policy: policy).getOrCompute("k") {
+                [1]
+            }
             #expect(needed == [1])
             #expect(try await read(first) == [1])
             #expect(runs.all.count == 2)
@@ -95,7 +97,7 @@ extension ComputeTests {
         try await withClients { client, _ in
             let policy = GrepvineComputePolicy(notFoundTTL: .milliseconds(20))
             func read(else value: String?) async throws -> String? {
-                try await client.strings.getOrCompute("k", policy: policy) { value }
+                try await client.strings.with(policy: policy).getOrCompute("k") { value }
             }
             #expect(try await read(else: nil) == nil)
             try await until { try await read(else: "v") == "v" }
@@ -105,11 +107,11 @@ extension ComputeTests {
     @Test("a keyspace computes values under its prefix")
     func prefix() async throws {
         try await withClients { client, _ in
-            let squares = client.keyspace("squares:", of: Int.self)
-            let value = try await squares.getOrCompute("3") { 9 }
+            let squares = client.keyspace("squares:", of: Int.self, id: Int.self)
+            let value = try await squares.getOrCompute(3) { 9 }
             #expect(value == 9)
             let policy = GrepvineComputePolicy(notFoundTTL: .seconds(60))
-            #expect(try await squares.getOrCompute(3, policy: policy) { nil } == 9)
+            #expect(try await squares.with(policy: policy).getOrCompute(3) { nil } == 9)
             #expect(try await client.strings.get("squares:3") == "9")
         }
     }
@@ -121,7 +123,7 @@ extension ComputeTests {
             let policy = GrepvineComputePolicy(
                 expiration: .after(.seconds(600)), staleWhileRevalidate: .seconds(3600),
                 notFoundTTL: .seconds(600))
-            let stale = try await client.bytes.getOrCompute("k", policy: policy) { nil }
+            let stale = try await client.bytes.with(policy: policy).getOrCompute("k") { nil }
             #expect(stale == [1])
             try await until { try await client.strings.get("k") == nil }
         }

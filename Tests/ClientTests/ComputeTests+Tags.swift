@@ -8,7 +8,9 @@ extension ComputeTests {
         async throws -> Int?
     {
         let policy = GrepvineComputePolicy(notFoundTTL: .seconds(600), tags: tags)
-        return try await client.keyspace(of: Int.self).getOrCompute(key, policy: policy) { value }
+        return try await client.keyspace(of: Int.self).with(policy: policy).getOrCompute(key) {
+            value
+        }
     }
 
     @Test("a tag invalidates its values and \"not found\" results, and no others")
@@ -45,8 +47,8 @@ extension ComputeTests {
             let (old, new) = (Gated("old"), Gated("new"))
             func call(_ work: Gated) -> Task<String, any Error> {
                 Task {
-                    try await first.strings.getOrCompute(
-                        "k", policy: .init(tags: ["x"]), work.compute)
+                    try await first.strings.with(policy: .init(tags: ["x"])).getOrCompute(
+                        "k", work.compute)
                 }
             }
             let early = call(old)
@@ -82,9 +84,10 @@ extension ComputeTests {
     func batch() async throws {
         try await withClients { client, _ in
             let (numbers, calls) = (client.keyspace("n:", of: Int.self), Journal<[String]>())
-            func read(tags: [String]) async throws -> [GrepvineKey: Int] {
+            func read(tags: [String]) async throws -> [String: Int] {
                 let ids = ["1", "2", "3", "2", "none"]
-                return try await numbers.getOrCompute(ids, policy: .init(tags: tags)) { missing in
+                return try await numbers.with(policy: .init(tags: tags)).getOrCompute(ids) {
+                    missing in
                     calls.add(missing)
                     return missing.reduce(into: ["unasked": 0]) { $0[$1] = Int($1) }
                 }
@@ -94,7 +97,7 @@ extension ComputeTests {
             for tags in [[], [], ["x"], ["x"]] {
                 #expect(try await read(tags: tags) == ["1": 1, "2": 2, "3": 3])
             }
-            #expect(try await numbers.getOrCompute("2", policy: .init(tags: ["x"])) { 0 } == 2)
+            #expect(try await numbers.with(policy: .init(tags: ["x"])).getOrCompute("2") { 0 } == 2)
             try await client.invalidate(tag: "x")
             _ = try await read(tags: ["x"])
             let all = ["1", "2", "3", "none"]
@@ -122,7 +125,7 @@ extension ComputeTests {
     func overlappingBatches() async throws {
         try await withClients { first, second in
             let (started, gate) = (Journal<Void>(), Journal<Void>())
-            var later: Task<[GrepvineKey: Int], any Error>?
+            var later: Task<[String: Int], any Error>?
             _ = try await first.keyspace(of: Int.self).getOrCompute(["k"]) { missing in
                 try await Task.sleep(for: .milliseconds(600))
                 later = Task {
@@ -148,7 +151,7 @@ extension ComputeTests {
         ) {
             client in
             let numbers = client.keyspace(of: Int.self)
-            let values = try await numbers.getOrCompute(["a"], policy: .init(tags: ["x"])) {
+            let values = try await numbers.with(policy: .init(tags: ["x"])).getOrCompute(["a"]) {
                 [$0[0]: 1]
             }
             #expect(values == ["a": 1])

@@ -257,7 +257,8 @@ struct ComputeTests {
             #expect(try await client.bytes.getOrCompute("") { [1] } == [1])
             for expiration in [GrepvineExpiration.keep, .after(.zero)] {
                 let policy = GrepvineComputePolicy(expiration: expiration)
-                #expect(try await client.bytes.getOrCompute("k", policy: policy) { [1] } == [1])
+                #expect(
+                    try await client.bytes.with(policy: policy).getOrCompute("k") { [1] } == [1])
             }
             #expect(try await client.strings.get("k") == nil)
         }
@@ -279,8 +280,8 @@ struct ComputeTests {
         }
     }
 
-    @Test("more callers of one key than maxInFlight share reads, and see their own writes")
-    func sharedReads() async throws {
+    @Test("more callers of one key than maxInFlight get hits, and see their own writes")
+    func concurrentHits() async throws {
         try await withSingleNode(maxInFlight: 8) { client in
             let numbers = client.keyspace(of: Int.self)
             try await numbers.set("k", 0)

@@ -35,7 +35,8 @@ struct ConditionalWriteTests {
             let second = try #require(try await client.strings.set("k", "a", if: .version(first)))
                 .version
             #expect(try await client.strings.set("k", "b", if: .version(first)) == nil)
-            let third = try await client.strings.update("k") { $0 }.version
+            try await client.strings.update("k") { $0 }
+            let third = try #require(try await client.strings.entry("k")).version
             #expect(first < second && second < third)
         }
     }
@@ -133,17 +134,17 @@ struct ConditionalWriteTests {
     func typedUpdate() async throws {
         try await withSingleNode { client in
             let lists = client.keyspace(of: [Int].self)
-            let version = try await lists.update("k") { $0 ?? [] }.version
+            let created = try await lists.update("k") { $0 ?? [] }
             let entry = try await client.bytes.entry("k")
-            #expect(entry?.contentType == .json && entry?.version == version)
-            try await withThrowingTaskGroup(of: GrepvineVersion.self) { group in
+            #expect(entry?.contentType == .json && created == [])
+            try await withThrowingTaskGroup(of: [Int]?.self) { group in
                 for number in 0..<10 {
                     group.addTask {
-                        try await lists.update("k") { ($0 ?? []) + [number] }.version
+                        try await lists.update("k") { ($0 ?? []) + [number] }
                     }
                 }
-                let versions = try await group.collected()
-                #expect(Set(versions).count == 10)
+                let results = try await group.collected()
+                #expect(Set(results.map { $0?.count }) == Set(1...10))
             }
             #expect(try await lists.get("k")?.sorted() == Array(0..<10))
             let wrong = await thrown {

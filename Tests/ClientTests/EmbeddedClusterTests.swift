@@ -8,7 +8,7 @@ struct EmbeddedClusterTests {
     private static let keys = (0..<50).map { GrepvineKey("key-\($0)") }
 
     private func fill(_ client: GrepvineClient) async throws {
-        for key in Self.keys { try await client.strings.with(consistency: .all).set(key, "v") }
+        for key in Self.keys { try await client.stringsByKey.with(consistency: .all).set(key, "v") }
     }
 
     @Test("a leave that would lose replicas is refused, and the node keeps running")
@@ -59,7 +59,7 @@ struct EmbeddedClusterTests {
             for task in tasks { task.cancel() }
             for task in tasks { try await task.value }
             #expect(try await cluster.client.topology().members.map(\.name) == ["node-0"])
-            #expect(try await cluster.client.strings.get(Self.keys).count == Self.keys.count)
+            #expect(try await cluster.client.stringsByKey.get(Self.keys).count == Self.keys.count)
         }
     }
 
@@ -101,7 +101,7 @@ struct EmbeddedClusterTests {
         }
         load.cancel()
         await #expect(throws: CancellationError.self) { try await load.value }
-        #expect(try await client.strings.get(Self.keys).count == Self.keys.count)
+        #expect(try await client.stringsByKey.get(Self.keys).count == Self.keys.count)
     }
 
     @Test("a node that cannot leave on shutdown logs the reason and stops")
@@ -121,7 +121,8 @@ struct EmbeddedClusterTests {
             try await fill(cluster.client)
             try await cluster.kill(0, 1, 2)
             try await cluster.restart(0, 1, 2)
-            #expect(try await cluster.makeClient().strings.get(Self.keys).count == Self.keys.count)
+            #expect(
+                try await cluster.makeClient().stringsByKey.get(Self.keys).count == Self.keys.count)
         }
     }
 

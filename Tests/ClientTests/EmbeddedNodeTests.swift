@@ -74,11 +74,11 @@ struct EmbeddedNodeTests {
             configuration.maxInFlight = 16
             try await withGrepvineClient(configuration) { client in
                 let keys = (0..<100).map { GrepvineKey("key-\($0)") }
-                for key in keys[..<60] { try await client.strings.set(key, "\(key)") }
-                let values = try await client.strings.get(keys + keys)
+                for key in keys[..<60] { try await client.stringsByKey.set(key, "\(key)") }
+                let values = try await client.stringsByKey.get(keys + keys)
                 #expect(values.count == 60)
                 #expect(values.allSatisfy { $0.value == "\($0.key)" })
-                let none = try await client.strings.get([GrepvineKey]())
+                let none = try await client.stringsByKey.get([GrepvineKey]())
                 #expect(none.isEmpty)
                 let empty = await thrown { try await client.strings.get(["key-1", ""]) }
                 #expect(empty?.code == .badRequest)
@@ -86,7 +86,7 @@ struct EmbeddedNodeTests {
         }
     }
 
-    @Test("interpolations, strings and substrings name the same key in every call")
+    @Test("interpolations and strings name the same key in every call")
     func stringKeys() async throws {
         try await withServer(Self.configuration) { server in
             try await withGrepvineClient(.untimed(seeds: [server.address])) { client in
@@ -94,7 +94,7 @@ struct EmbeddedNodeTests {
                 let name = "user:\(id)"
                 let session = client.strings.with(session: GrepvineSession())
                 try await client.keyspace(of: Int.self).set(name, 1)
-                try await client.strings.increment(name.dropFirst(0))
+                try await client.strings.increment(name)
                 try await client.strings.update(name) { ($0 ?? "") + "0" }
                 try await client.strings.setExpiration(of: name, to: .after(.seconds(100)))
                 #expect(try await client.strings.timeToLive(of: name) != nil)
@@ -132,9 +132,11 @@ struct EmbeddedNodeTests {
             (configuration.maxInFlight, configuration.timeout) = (8, .seconds(60))
             try await withGrepvineClient(configuration) { client in
                 let keys = (0..<20).map { GrepvineKey("key-\($0)") }
-                for key in keys { try await client.strings.set(key, "v") }
+                for key in keys { try await client.stringsByKey.set(key, "v") }
                 try await withThrowingTaskGroup { group in
-                    for _ in 0..<20 { group.addTask { try await client.strings.get(keys).count } }
+                    for _ in 0..<20 {
+                        group.addTask { try await client.stringsByKey.get(keys).count }
+                    }
                     for try await count in group { #expect(count == keys.count) }
                 }
             }

@@ -48,7 +48,8 @@ struct ExtremeArgumentTests {
                 _ = try? await client.strings.timeToLive(of: "a")
                 let policy = GrepvineComputePolicy(
                     expiration: expiration, staleWhileRevalidate: time, notFoundTTL: time)
-                _ = try? await client.bytes.getOrCompute("b", policy: policy) { () -> [UInt8]? in
+                _ = try? await client.bytes.with(policy: policy).getOrCompute("b") {
+                    () -> [UInt8]? in
                     [1]
                 }
             }

@@ -128,7 +128,7 @@ struct FailureTests {
             async let texts = withThrowingTaskGroup(of: Bool.self) { group in
                 for index in 0..<20 {
                     group.addTask {
-                        try await client.strings.get(GrepvineKey("\(index)")) == "\(index)"
+                        try await client.stringsByKey.get(GrepvineKey("\(index)")) == "\(index)"
                     }
                 }
                 return try await group.reduce(into: []) { $0.append($1) }
@@ -148,7 +148,9 @@ struct FailureTests {
         defer { cluster.stop() }
         cluster.holdData()
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
-            async let failed = thrown { try await client.strings.set(cluster.key(ownedBy: 0), "v") }
+            async let failed = thrown {
+                try await client.stringsByKey.set(cluster.key(ownedBy: 0), "v")
+            }
             await cluster.nodes[0].data(1)
             cluster.nodes[0].closeConnections()
             let failure = await failed
@@ -165,7 +167,7 @@ struct FailureTests {
         let topology = cluster.topology(epoch: 1, replicas: 2)
         cluster.nodes[0].onRequest { $0.isTopology ? .reply(.topology(topology)) : .close }
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
-            let text = try await client.strings.get(cluster.key(ownedBy: 0))
+            let text = try await client.stringsByKey.get(cluster.key(ownedBy: 0))
             #expect(text == "n2")
         }
     }

@@ -9,7 +9,7 @@ extension FanOutTests {
     func recovering() async throws {
         try await withOwners { client, cluster in
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .read(.absent(isRecovering: true)) }
-            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.value == "purple" || coordinatedRequests(cluster).count == 1)
             #expect(entry != nil)
         }
@@ -27,7 +27,7 @@ extension FanOutTests {
                 reply.isRecovering = true
                 return .read(reply)
             }
-            let entry = try await client.strings.with(consistency: .one).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .one).entry(Self.key)
             #expect(entry?.value != "deleted")
         }
     }
@@ -48,7 +48,7 @@ extension FanOutTests {
         }
         try await withGrepvineClient(.untimed(seeds: [cluster.seeds[1]])) { client in
             for seed in cluster.seeds[1...] { _ = try await client.settings(of: seed) }
-            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.value == "n2")
         }
     }
@@ -58,11 +58,11 @@ extension FanOutTests {
         try await withOwners(hedges: true) { client, cluster in
             let owners = ownersInOrder(cluster)
             owners[0].onOwnerFrame { _ in .noReply }
-            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.version == Self.version(10))
             #expect(frames(owners[2]).map(\.body) == [.read(Self.key, wantsValue: true)])
             owners[0].onOwnerFrame(Self.owner(10, "purple"))
-            _ = try await client.strings.with(consistency: .quorum).get(Self.key)
+            _ = try await client.stringsByKey.with(consistency: .quorum).get(Self.key)
             // An owner that had been marked unresponsive would be queried last.
             await owners[0].ownerFrames.first { all in
                 all.count { $0.body == .read(Self.key, wantsValue: true) } >= 2
@@ -76,11 +76,11 @@ extension FanOutTests {
     func one() async throws {
         try await withOwners { client, cluster in
             let owners = ownersInOrder(cluster)
-            let entry = try await client.strings.with(consistency: .one).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .one).entry(Self.key)
             #expect(entry?.value == "purple" && entry?.mayBeStale == true)
             #expect(cluster.nodes.map { frames($0).count }.reduce(0, +) == 1)
             owners[2].onOwnerFrame(Self.owner(12, "ripe"))
-            let newer = try await client.strings.with(consistency: .one).entry(
+            let newer = try await client.stringsByKey.with(consistency: .one).entry(
                 Self.key, atLeast: Self.version(11))
             #expect(newer?.value == "ripe")
             #expect(coordinatedRequests(cluster).isEmpty)
@@ -91,7 +91,7 @@ extension FanOutTests {
     func session() async throws {
         try await withOwners { client, cluster in
             let owners = ownersInOrder(cluster)
-            let session = client.strings.with(session: GrepvineSession())
+            let session = client.stringsByKey.with(session: GrepvineSession())
             owners[0].onOwnerFrame(Self.owner(12, "ripe"))
             #expect(try await session.get(Self.key) == "ripe")
             owners[0].onOwnerFrame(Self.owner(10, "purple"))
@@ -108,17 +108,18 @@ extension FanOutTests {
             #expect(failure?.code == .stale)
             #expect(
                 coordinatedRequests(cluster).last == .get(Self.key, .one, atLeast: written.version))
-            #expect(try await client.strings.with(consistency: .one).get(Self.key) == "purple")
+            #expect(try await client.stringsByKey.with(consistency: .one).get(Self.key) == "purple")
         }
     }
 
     @Test("default-level calls, writes at ONE and keep-TTL writes use a coordinator node")
     func nodeCoordinatedCalls() async throws {
         try await withOwners { client, cluster in
-            _ = try await client.strings.get(Self.key)
-            try await client.bytes.with(consistency: .one).set(Self.key, [1])
-            try await client.bytes.with(consistency: .quorum).set(Self.key, [1], expiration: .keep)
-            try await client.bytes.set(Self.key, [1])
+            _ = try await client.stringsByKey.get(Self.key)
+            try await client.allKeys.with(consistency: .one).set(Self.key, [1])
+            try await client.allKeys.with(consistency: .quorum).set(
+                Self.key, [1], expiration: .keep)
+            try await client.allKeys.set(Self.key, [1])
             #expect(coordinatedRequests(cluster).count == 4)
             for node in cluster.nodes { #expect(frames(node).isEmpty) }
         }
@@ -130,8 +131,8 @@ extension FanOutTests {
         defer { cluster.stop() }
         try await withGrepvineClient(.untimed(proxy: cluster.seeds[1])) { client in
             for _ in 0..<5 {
-                _ = try await client.strings.with(consistency: .quorum).get(Self.key)
-                try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+                _ = try await client.stringsByKey.with(consistency: .quorum).get(Self.key)
+                try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             }
         }
         #expect(cluster.nodes.map { $0.dataRequests.count } == [0, 10, 0])

@@ -23,7 +23,7 @@ extension FanOutTests {
             owners[0].stop()
             await owners[0].waitUntilStopped()
             for level in [GrepvineConsistency.quorum, .one] {
-                let text = try await client.strings.with(consistency: level).get(Self.key)
+                let text = try await client.stringsByKey.with(consistency: level).get(Self.key)
                 #expect(text == owners[1].name)
             }
         }
@@ -35,7 +35,7 @@ extension FanOutTests {
             let owners = ownersInOrder(cluster)
             for node in owners[1...] { node.onOwnerFrame(Self.witness()) }
             owners[0].hang()
-            let text = try await client.strings.with(consistency: .quorum).get(Self.key)
+            let text = try await client.stringsByKey.with(consistency: .quorum).get(Self.key)
             #expect(text == owners[1].name || text == owners[2].name)
             #expect(!owners[0].dataRequests.contains(.get(Self.key, .quorum)))
         }
@@ -47,7 +47,7 @@ extension FanOutTests {
             let owners = ownersInOrder(cluster)
             for node in owners[1...] { node.onOwnerFrame(Self.witness()) }
             owners[0].onOwnerFrame { _ in .noReply }
-            async let text = client.strings.with(consistency: .quorum).get(Self.key)
+            async let text = client.stringsByKey.with(consistency: .quorum).get(Self.key)
             await owners[2].ownerFrames.first { all in
                 all.contains { $0.body == .read(Self.key, wantsValue: true) }
             }

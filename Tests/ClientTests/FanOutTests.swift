@@ -45,7 +45,7 @@ struct FanOutTests {
         try await withGrepvineClient(configuration) { client in
             // Connect to the owners, which allows the client to coordinate.
             for owner in 0..<3 {
-                _ = try await client.strings.with(consistency: .quorum).get(
+                _ = try await client.stringsByKey.with(consistency: .quorum).get(
                     cluster.key(ownedBy: owner))
             }
             for node in cluster.nodes { await node.hellos.count(1) }
@@ -82,7 +82,7 @@ struct FanOutTests {
     @Test("a read of agreeing owners sends one frame to each owner that the level requires")
     func read() async throws {
         try await withOwners { client, cluster in
-            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.value == "purple")
             #expect(entry?.version == Self.version(10))
             #expect(entry?.mayBeStale == false)
@@ -97,7 +97,8 @@ struct FanOutTests {
     @Test("a write sends the same record to every owner and reports the actual acks (W1)")
     func write() async throws {
         try await withOwners { client, cluster in
-            let documents = client.keyspace(of: [UInt8].self, contentType: .json)
+            let documents = client.keyspace(
+                of: [UInt8].self, id: GrepvineKey.self, contentType: .json)
             let receipt = try await documents.with(consistency: .all).set(Self.key, [1, 2])
             #expect(receipt.acks == 3 && receipt.owners == 3 && receipt.existed)
             let expected = Record(
@@ -105,7 +106,7 @@ struct FanOutTests {
             for node in cluster.nodes {
                 #expect(frames(node).map(\.body) == [.write(expected)])
             }
-            let next = try await client.bytes.with(consistency: .quorum).set(Self.key, [3])
+            let next = try await client.allKeys.with(consistency: .quorum).set(Self.key, [3])
             #expect(next.version > receipt.version)
             #expect(next.acks == 2)
             #expect(coordinatedRequests(cluster).isEmpty)
@@ -122,7 +123,7 @@ struct FanOutTests {
             for node in ownersInOrder(cluster).dropFirst() {
                 node.onOwnerFrame { _ in .write(reply) }
             }
-            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+            let receipt = try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt == FakeCluster.receipt)
             guard case .set(_, _, _, _, _, let retried)? = coordinatedRequests(cluster).first,
                 case .write(let attempt)? = frames(ownersInOrder(cluster)[0]).first?.body
@@ -139,7 +140,7 @@ struct FanOutTests {
             let sizes = { cluster.nodes.flatMap(\.batches.all) }
             // Repeat, because scheduling determines how many calls one loop iteration batches.
             while sizes().max() ?? 0 < 2 {
-                _ = try await client.strings.with(consistency: .quorum).get(keys)
+                _ = try await client.stringsByKey.with(consistency: .quorum).get(keys)
             }
             #expect(sizes().max() ?? 0 <= ClientRequestBatcher.maxItems)
         }
@@ -149,7 +150,7 @@ struct FanOutTests {
     func rotation() async throws {
         try await withOwners(greeting: .welcome(keepsAllInMemory: true)) { client, cluster in
             for _ in 0..<3 * 256 {
-                _ = try await client.strings.with(consistency: .all).get(Self.key)
+                _ = try await client.stringsByKey.with(consistency: .all).get(Self.key)
             }
             for node in cluster.nodes {
                 #expect(frames(node).count { $0.body == .read(Self.key, wantsValue: true) } == 256)
@@ -161,7 +162,7 @@ struct FanOutTests {
     func mismatch() async throws {
         try await withOwners { client, cluster in
             ownersInOrder(cluster)[1].onOwnerFrame(Self.owner(11, "green"))
-            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .quorum).entry(Self.key)
             #expect(["n1", "n2", "n3"].contains(entry?.value))
             #expect(coordinatedRequests(cluster) == [.get(Self.key, .quorum)])
         }
@@ -173,7 +174,7 @@ struct FanOutTests {
             for node in ownersInOrder(cluster).dropFirst() {
                 node.onOwnerFrame { _ in .write(.superseded(Self.version(.max >> 1))) }
             }
-            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+            let receipt = try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt == FakeCluster.receipt)
             #expect(coordinatedRequests(cluster).count == 1)
             guard case .write(let attempt)? = frames(ownersInOrder(cluster)[0]).first?.body else {
@@ -200,7 +201,7 @@ struct FanOutTests {
                         .failure(GrepvineError.notApplied(.conflict, "it never took effect")))
                 }
             }
-            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+            let receipt = try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt == FakeCluster.receipt)
             #expect(coordinatedRequests(cluster).count == 2)
         }
@@ -218,7 +219,7 @@ struct FanOutTests {
                 }
             }
             let failure = await thrown {
-                try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+                try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             }
             #expect(failure?.code == .unavailable)
             #expect(failure?.isDefinite == false)
@@ -235,7 +236,7 @@ struct FanOutTests {
                 }
             }
             let failure = await thrown {
-                try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+                try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             }
             #expect(failure?.code == .tooLarge)
             #expect(failure?.isDefinite == true)
@@ -247,9 +248,9 @@ struct FanOutTests {
     func silent(_ index: Int) async throws {
         try await withOwners(hedges: true) { client, cluster in
             ownersInOrder(cluster)[index].onOwnerFrame { _ in .noReply }
-            let entry = try await client.strings.with(consistency: .quorum).entry(Self.key)
+            let entry = try await client.stringsByKey.with(consistency: .quorum).entry(Self.key)
             #expect(entry?.version == Self.version(10))
-            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+            let receipt = try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt.acks == 2)
             #expect(coordinatedRequests(cluster).isEmpty)
         }
@@ -260,7 +261,7 @@ struct FanOutTests {
         try await withOwners(ownerTimeout: .seconds(1)) { client, cluster in
             let owners = ownersInOrder(cluster)
             owners[2].onOwnerFrame { _ in .noReply }
-            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+            let receipt = try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             let reported = await owners[0].missed.count(1)
             let expected = MissedWriteMessage(
                 owner: owners[2].id, version: receipt.version, key: Self.key)
@@ -270,7 +271,7 @@ struct FanOutTests {
             owners[2].onOwnerFrame(Self.owner(10, "purple"))
             // The client coordinates writes again once the unresponsive owner has answered.
             _ = try await client.settings(of: owners[2].address)
-            _ = try await client.bytes.with(consistency: .quorum).set(Self.key, [2])
+            _ = try await client.allKeys.with(consistency: .quorum).set(Self.key, [2])
             let again = await owners[0].missed.count(2)
             #expect(again.last?.owner == owners[1].id)
             #expect(owners[1].missed.all.isEmpty && owners[2].missed.all.isEmpty)
@@ -281,7 +282,9 @@ struct FanOutTests {
     func fullLink() async throws {
         try await withOwners(maxInFlight: 8) { client, cluster in
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .noReply }
-            for _ in 0..<12 { try await client.bytes.with(consistency: .quorum).set(Self.key, [1]) }
+            for _ in 0..<12 {
+                try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
+            }
             #expect(coordinatedRequests(cluster).count == 4)
         }
     }
@@ -290,7 +293,7 @@ struct FanOutTests {
     func broken() async throws {
         try await withOwners { client, cluster in
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .close }
-            let receipt = try await client.bytes.with(consistency: .quorum).set(Self.key, [1])
+            let receipt = try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
             #expect(receipt.acks == 2)
             #expect(coordinatedRequests(cluster).isEmpty)
         }
@@ -304,7 +307,7 @@ struct FanOutTests {
                 node.onOwnerFrame { _ in .noReply }
                 node.onRequest { $0.isTopology ? .close : .hold }
             }
-            let text = try await client.strings.with(consistency: .quorum).get(Self.key)
+            let text = try await client.stringsByKey.with(consistency: .quorum).get(Self.key)
             #expect(text == owners[2].name)
         }
     }
@@ -316,10 +319,10 @@ struct FanOutTests {
             for node in cluster.nodes { node.onRequest(FakeCluster.script(node, new)) }
             ownersInOrder(cluster)[0].onOwnerFrame { _ in .read(nil, epoch: 2) }
             // The call does not wait for the topology: its first owner so far coordinates it.
-            let text = try await client.strings.with(consistency: .quorum).get(Self.key)
+            let text = try await client.stringsByKey.with(consistency: .quorum).get(Self.key)
             #expect(text == ownersInOrder(cluster)[0].name)
-            while try await client.strings.get(Self.key) != ownersInOrder(cluster)[1].name {
-                _ = try await client.strings.with(consistency: .quorum).get(Self.key)
+            while try await client.stringsByKey.get(Self.key) != ownersInOrder(cluster)[1].name {
+                _ = try await client.stringsByKey.with(consistency: .quorum).get(Self.key)
             }
             #expect(ownersInOrder(cluster)[1].data.last?.header.epoch == 2)
         }

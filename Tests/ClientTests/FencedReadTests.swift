@@ -149,7 +149,7 @@ struct FencedReadTests {
             return Self.script(exchange)
         }
         try await withGrepvineClient(.untimed(proxy: node.address)) { client in
-            _ = try await client.strings.getOrCompute(["page"], policy: .init(tags: ["t"])) {
+            _ = try await client.strings.with(policy: .init(tags: ["t"])).getOrCompute(["page"]) {
                 [$0[0]: "computed"]
             }
         }
@@ -170,7 +170,8 @@ struct FencedReadTests {
         var configuration = GrepvineClientConfiguration.untimed(proxy: node.address)
         configuration.nearCache = .init(keyPrefixes: ["hot:"])
         try await withGrepvineClient(configuration) { client in
-            _ = try await client.strings.getOrCompute(["page"], policy: .init(tags: ["t"])) { _ in
+            _ = try await client.strings.with(policy: .init(tags: ["t"])).getOrCompute(["page"]) {
+                _ in
                 [:]
             }
         }

@@ -85,7 +85,7 @@ struct HookTests {
     func connections() async throws {
         let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
         try await observe(cluster, hooks) { client in
-            for node in 0..<2 { _ = try await client.strings.get(cluster.key(ownedBy: node)) }
+            for node in 0..<2 { _ = try await client.stringsByKey.get(cluster.key(ownedBy: node)) }
             await hooks.updates.first { $0.contains { $0.value == 2 } }
         }
         await hooks.updates.first { $0.last { $0.series.contains("connections{") }?.value == 0 }

@@ -20,15 +20,17 @@ struct KeyspaceTests {
             #expect(entry.value == ada && entry.version == receipt.version && entry.expiry != nil)
             #expect(try await users.set("1", bob, if: .absent) == nil)
             let update = try await users.update("1") { $0.map { User(name: $0.name + "!") } }
-            #expect(try await users.get("1")?.name == "Ada!")
-            #expect(try await users.entry("1")?.expiry == entry.expiry)
-            #expect(try await users.delete("1", if: .version(update.version)) != nil)
+            let updated = try #require(try await users.entry("1"))
+            #expect(update?.name == "Ada!" && updated.value == update)
+            #expect(updated.expiry == entry.expiry)
+            #expect(try await users.delete("1", if: .version(updated.version)) != nil)
 
             #expect(
                 try await users.set(["2": ada, "3": bob]).receipts.keys.sorted() == ["2", "3"])
             #expect(try await users.get(["1", "2", "3"]) == ["2": ada, "3": bob])
-            #expect(try await users.delete(["2"]).receipts["2"]?.existed == true)
-            #expect(try await users.delete("3").existed)
+            #expect(try await users.delete(["2"]).receipts.keys.sorted() == ["2"])
+            #expect(try await users.delete("2", if: .present) == nil)
+            #expect(try await users.delete("3", if: .present) != nil)
         }
     }
 
@@ -50,8 +52,10 @@ struct KeyspaceTests {
             let narrow = try await users.grep(GrepQuery("name", keyPrefix: "b")).hits.collected()
             #expect(narrow.map(\.key.text) == ["users/b1"] && users.id(of: "user") == nil)
 
-            try await client.strings.set(GrepvineKey("users/".utf8 + [0xfe]), "binary")
-            #expect(try await users.ids().collected() == ["a1", "a2", "b1", GrepvineKey([0xfe])])
+            let binary = client.keyspace("users/", of: User.self, id: GrepvineKey.self)
+            try await binary.set(GrepvineKey([0xfe]), ada)
+            #expect(try await users.ids().collected() == ["a1", "a2", "b1"])
+            #expect(try await binary.ids().collected() == ["a1", "a2", "b1", GrepvineKey([0xfe])])
         }
     }
 
@@ -108,7 +112,7 @@ struct KeyspaceTests {
         defer { cluster.stop() }
         servePages(cluster, reason: reason)
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
-            var keys: [GrepvineKey] = []
+            var keys: [String] = []
             let failure = await thrown {
                 for try await key in client.strings.ids() { keys.append(key) }
             }
@@ -148,17 +152,17 @@ struct KeyspaceTests {
         }
     }
 
-    @Test("a batch keeps apart two IDs that are equal as strings")
+    @Test("a batch keeps apart two keys that are equal as strings, and deletes both")
     func equivalentIDs() async throws {
         try await withSingleNode { client in
-            let (names, ids) = (
-                client.keyspace("names:", of: String.self), ["caf\u{e9}", "cafe\u{301}"]
-            )
-            try await names.set(ids[0], "first")
-            #expect(try await names.get(ids)[ids[1]] == nil)
-            try await names.set(ids[1], "second")
+            let texts = ["caf\u{e9}", "cafe\u{301}"]
+            let ids = texts.map { GrepvineKey($0) }
+            let names = client.keyspace("names:", of: String.self, id: GrepvineKey.self)
+            try await names.set([ids[0]: "first", ids[1]: "second"]).throwIfFailed()
             let found = try await names.get(ids)
             #expect(ids.map { found[$0] } == ["first", "second"])
+            try await client.keyspace("names:", of: String.self).delete(texts).throwIfFailed()
+            #expect(try await names.get(ids).isEmpty)
         }
     }
 }

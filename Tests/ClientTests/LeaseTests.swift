@@ -118,9 +118,56 @@ struct LeaseTests {
             .reply($0 == .acquire ? unknown : Self.granted($0))
         }
         try await withNode(react) { client, node in
-            let failure = await thrown { try await client.withLease("job") { _ in } }
+            let failure = await thrown {
+                try await client.withLease("job", acquireTimeout: .zero) { _ in }
+            }
             #expect(failure?.code == .timedOut && failure?.isDefinite == true)
-            #expect(node.data.map(Self.step) == [.acquire, .release])
+            #expect(node.data.map(Self.step) == [.acquire, .release, .release])
+        }
+    }
+
+    @Test("a lease is tried again after transient failures, by one holder and without a release")
+    func transientAcquire() async throws {
+        let failures = [
+            GrepvineError(.timedOut, "no reply", isDefinite: false),
+            .notApplied(.unavailable, "no majority"), .notApplied(.overloaded, "busy"),
+        ]
+        let attempts = Journal<Void>()
+        let react: @Sendable (Step) -> FakeNode.Reaction = { step in
+            attempts.add(())
+            let failure = failures.dropFirst(attempts.all.count - 1).first
+            return .reply(failure.map(Response.failure) ?? Self.granted(step))
+        }
+        try await withNode(react) { client, node in
+            let sent = try await client.withLease("job", ttl: .seconds(600)) { _ in node.data }
+            #expect(sent.map(Self.step) == [.acquire, .acquire, .acquire, .acquire])
+            #expect(Set(sent.map(Self.arguments)).count == 1)
+        }
+    }
+
+    @Test("a hung node that has a request to acquire a lease also gets its release")
+    func releaseAtHungNode() async throws {
+        let cluster = try FakeCluster(3, replicas: 3)
+        defer { cluster.stop() }
+        var configuration = GrepvineClientConfiguration(seeds: cluster.seeds)
+        configuration.timeout = .seconds(600)
+        configuration.connectTimeout = .seconds(600)
+        try await withGrepvineClient(configuration) { client in
+            let name = cluster.key(ownedBy: 0)
+            for node in cluster.nodes { _ = try await client.settings(of: node.address) }
+            while try await client.allKeys.get(name) != Array("n1".utf8) {}
+            let first = cluster.nodes[0]
+            let earlier = first.data.count
+            first.onRequest { _ in .hold }
+            for node in cluster.nodes[1...] {
+                node.onRequest { .reply(Self.granted(Self.step($0))) }
+            }
+            async let holder: Void = client.withLease(name, ttl: .seconds(600)) { _ in }
+            await first.data(earlier + 1)
+            for node in cluster.nodes[1...] { node.suspect(first) }
+            try await holder
+            let received = await first.data(earlier + 2).dropFirst(earlier)
+            #expect(received.map(Self.step) == [.acquire, .release])
         }
     }
 
@@ -132,7 +179,8 @@ struct LeaseTests {
         try await withNode(react) { client, node in
             let entered = Journal<Void>()
             let failure = await thrown {
-                try await client.withLease("job", ttl: .microseconds(900)) { _ in
+                try await client.withLease("job", ttl: .microseconds(900), acquireTimeout: .zero) {
+                    _ in
                     entered.add(())
                     await entered.count(2)
                 }

@@ -18,15 +18,15 @@ struct LivenessTests {
     func cancellingCallers() async throws {
         try await withOwners { client, cluster in
             let key = cluster.key(ownedBy: 0)
-            try await client.strings.delete(key)
+            try await client.stringsByKey.delete(key)
             cluster.nodes[0].hang()
             while cluster.nodes[1...].allSatisfy(\.data.isEmpty) {
-                let call = Task { try await client.strings.delete(key) }
+                let call = Task { try await client.stringsByKey.delete(key) }
                 try await Task.sleep(for: .milliseconds(20))
                 call.cancel()
             }
             let sent = cluster.nodes[0].data.count
-            for _ in 0..<20 { try await client.strings.delete(key) }
+            for _ in 0..<20 { try await client.stringsByKey.delete(key) }
             #expect(cluster.nodes[0].data.count == sent)
         }
     }
@@ -35,17 +35,17 @@ struct LivenessTests {
     func sentCalls() async throws {
         try await withOwners { client, cluster in
             let key = cluster.key(ownedBy: 0)
-            while try await client.strings.get(key) != "n1" {}
+            while try await client.stringsByKey.get(key) != "n1" {}
             let sent = cluster.nodes[0].data.count
             cluster.nodes[0].onRequest { _ in .hold }
-            let write = Task { try await client.strings.delete(key) }
+            let write = Task { try await client.stringsByKey.delete(key) }
             defer { write.cancel() }
-            async let read = client.strings.get(key)
+            async let read = client.stringsByKey.get(key)
             await cluster.nodes[0].data(sent + 2)
             cluster.nodes[0].hang()
             let text = try await read
             #expect(text == "n2" || text == "n3")
-            #expect(cluster.nodes[1...].flatMap(\.dataRequests).count { !$0.isRead } == 0)
+            #expect(cluster.nodes[1...].flatMap(\.dataRequests).count { !$0.isReadOnly } == 0)
         }
     }
 
@@ -53,7 +53,7 @@ struct LivenessTests {
     func hungSeed() async throws {
         try await withOwners { client, cluster in
             cluster.nodes[0].hang()
-            try await client.strings.delete(cluster.key(ownedBy: 0))
+            try await client.stringsByKey.delete(cluster.key(ownedBy: 0))
             #expect(cluster.nodes[0].data.isEmpty)
         }
     }
@@ -65,11 +65,11 @@ struct LivenessTests {
             for node in nodes { _ = try await client.settings(of: node.address) }
             nodes[0].suspect(nodes[1], nodes[2])
             for node in nodes[1...] { node.suspect(nodes[0]) }
-            while try await client.strings.get(key) != "n2" {
+            while try await client.stringsByKey.get(key) != "n2" {
                 try await Task.sleep(for: .milliseconds(10))
             }
             for node in nodes { node.suspect() }
-            while try await client.strings.get(key) != "n1" {
+            while try await client.stringsByKey.get(key) != "n1" {
                 try await Task.sleep(for: .milliseconds(10))
             }
         }
@@ -79,7 +79,7 @@ struct LivenessTests {
     func computationStep() async throws {
         try await withOwners { client, cluster in
             let key = cluster.key(ownedBy: 0)
-            while try await client.strings.get(key) != "n1" {}
+            while try await client.stringsByKey.get(key) != "n1" {}
             let sent = cluster.nodes[0].data.count
             for node in cluster.nodes[1...] {
                 node.onRequest { _ in .reply(.atomic(.ok, FakeCluster.version)) }

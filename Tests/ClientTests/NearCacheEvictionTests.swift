@@ -31,7 +31,7 @@ struct NearCacheEvictionTests {
                 // At 20 MiB/s at most, so that several polls leave during each turnover.
                 try await Task.sleep(until: start + .milliseconds(100) * round)
                 for id in 0..<10 {
-                    _ = try await web.strings.getOrCompute("product:\(id)", policy: policy) {
+                    _ = try await web.strings.with(policy: policy).getOrCompute("product:\(id)") {
                         runs.add(1, ordering: .relaxed)
                         return String(repeating: "lamp", count: 200)
                     }

@@ -136,13 +136,13 @@ struct NearCacheTests {
                 try await client.hit(key)
                 try await client.hit("in:absent")
                 let before = try #require(client.nearCacheStatistics)
-                #expect(try await client.strings.get(GrepvineKey(key)) == "7")
-                #expect(try await client.keyspace(of: Int.self).get(key.dropFirst(0)) == 7)
+                #expect(try await client.stringsByKey.get(GrepvineKey(key)) == "7")
+                #expect(try await client.keyspace(of: Int.self).get(key) == 7)
                 #expect(try await session.get(key) == "7")
                 let numbers = client.keyspace("in:", of: Int.self)
                 #expect(try await numbers.get(String(key.dropFirst(3))) == 7)
                 let found = try await client.strings.get([key, "in:absent", "out"])
-                #expect(found == [GrepvineKey(key): "7"])
+                #expect(found == [key: "7"])
                 #expect(try await client.strings.with(consistency: .one).get(key) == "7")
                 #expect(try await client.strings.get("out") == nil)
                 let after = try #require(client.nearCacheStatistics)
@@ -244,7 +244,7 @@ struct NearCacheTests {
                 node.onRequest { $0.isTopology ? .reply(.topology(topology)) : Self.tracking($0) }
             }
             for node in cluster.nodes[..<2] { node.hang() }
-            #expect(try await client.strings.get(cluster.key(ownedBy: 0)) == "old")
+            #expect(try await client.stringsByKey.get(cluster.key(ownedBy: 0)) == "old")
         }
     }
 
@@ -271,11 +271,12 @@ struct NearCacheTests {
             try await client.strings.with(consistency: .one).delete("k")
         }
         let set = Request.set("k", value: [1], .bytes, .never, expected)
-        let delete = Request.delete("k", expected)
+        let delete = Request.delete("k", expected, reportsExistence: false)
         #expect(
             cluster.nodes[0].dataRequests == [
                 set, set, .expire("k", .never, expected), delete, delete,
-                .delete("other", configured), .delete("k", .one),
+                .delete("other", configured, reportsExistence: false),
+                .delete("k", .one, reportsExistence: false),
             ])
     }
 

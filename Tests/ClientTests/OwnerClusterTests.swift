@@ -41,8 +41,9 @@ struct OwnerClusterTests {
             try await withGrepvineClient(other) { proxied in
                 for number in 0..<60 {
                     let key = GrepvineKey("key-\(number)")
-                    let mine = try await client.strings.with(consistency: .quorum).entry(key)
-                    let theirs = try await proxied.strings.with(consistency: .quorum).entry(key)
+                    let mine = try await client.stringsByKey.with(consistency: .quorum).entry(key)
+                    let theirs = try await proxied.stringsByKey.with(consistency: .quorum).entry(
+                        key)
                     #expect(mine?.value == "value \(number)")
                     #expect(mine == theirs)
                 }
@@ -71,13 +72,15 @@ struct OwnerClusterTests {
                 let size = [10, 60_000, 300_000, 10, 10][number % 6]
                 let value = [UInt8](repeating: UInt8(number), count: size)
                 let past = GrepvineExpiration.at(SystemClock.wall() + .seconds(-10))
-                try await client.bytes.with(consistency: .all).set(
+                try await client.allKeys.with(consistency: .all).set(
                     key, value, expiration: number % 6 == 3 ? past : .never)
-                if number % 6 == 4 { try await client.strings.with(consistency: .all).delete(key) }
+                if number % 6 == 4 {
+                    try await client.stringsByKey.with(consistency: .all).delete(key)
+                }
                 if number % 6 < 3 { expected[key] = value }
             }
             for level in [GrepvineConsistency.one, .quorum, .all] {
-                let found = try await client.bytes.with(consistency: level, timeout: .seconds(60))
+                let found = try await client.allKeys.with(consistency: level, timeout: .seconds(60))
                     .get(keys)
                 #expect(keys.filter { found[$0] != expected[$0] } == [])
             }
@@ -133,12 +136,12 @@ struct OwnerClusterTests {
             try await cluster.stop(1)
             for number in 0..<30 {
                 let key = GrepvineKey("key-\(number)")
-                let old = try await client.strings.with(consistency: .quorum).get(key)
+                let old = try await client.stringsByKey.with(consistency: .quorum).get(key)
                 #expect(old == "old \(number)")
-                let receipt = try await client.strings.with(consistency: .quorum).set(
+                let receipt = try await client.stringsByKey.with(consistency: .quorum).set(
                     key, "new \(number)")
                 #expect(receipt.acks == 2 && receipt.owners == 3)
-                let new = try await client.strings.with(consistency: .quorum).get(key)
+                let new = try await client.stringsByKey.with(consistency: .quorum).get(key)
                 #expect(new == "new \(number)")
             }
         }

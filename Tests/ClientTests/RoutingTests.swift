@@ -56,7 +56,7 @@ struct RoutingTests {
             for index in 0..<60 {
                 let owner = index % 3
                 let key = cluster.key(ownedBy: owner, index)
-                let text = try await client.strings.get(key)
+                let text = try await client.stringsByKey.get(key)
                 #expect(text == "n\(owner + 1)")
             }
         }
@@ -87,7 +87,7 @@ struct RoutingTests {
         defer { cluster.stop() }
         try await withGrepvineClient(.untimed(proxy: cluster.seeds[1])) { client in
             for owner in 0..<3 {
-                let text = try await client.strings.get(cluster.key(ownedBy: owner))
+                let text = try await client.stringsByKey.get(cluster.key(ownedBy: owner))
                 #expect(text == "n2")
             }
         }
@@ -107,9 +107,9 @@ struct RoutingTests {
             }
         }
         try await withGrepvineClient(.untimed(seeds: [cluster.seeds[0]])) { client in
-            let text = try await client.strings.get(key)
+            let text = try await client.stringsByKey.get(key)
             #expect(text == "n2")
-            try await client.strings.set(key, "v")
+            try await client.stringsByKey.set(key, "v")
         }
         #expect(cluster.nodes[0].dataRequests.count == 1)
         #expect(cluster.nodes[1].data.map(\.header.epoch) == [2, 2])
@@ -122,7 +122,7 @@ struct RoutingTests {
         cluster.nodes[0].stop()
         await cluster.nodes[0].waitUntilStopped()
         try await withGrepvineClient(.untimed(seeds: [cluster.seeds[2]])) { client in
-            let text = try await client.strings.get(cluster.key(ownedBy: 0))
+            let text = try await client.stringsByKey.get(cluster.key(ownedBy: 0))
             #expect(text == "n2")
         }
     }
@@ -134,7 +134,7 @@ struct RoutingTests {
         cluster.nodes[0].stop()
         await cluster.nodes[0].waitUntilStopped()
         try await withGrepvineClient(.untimed(seeds: [cluster.seeds[2]])) { client in
-            try await client.strings.set(cluster.key(ownedBy: 0), "v")
+            try await client.stringsByKey.set(cluster.key(ownedBy: 0), "v")
         }
         #expect(cluster.nodes[1].dataRequests.count == 1)
     }
@@ -148,9 +148,9 @@ struct RoutingTests {
         }
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
             let key = cluster.key(ownedBy: 0)
-            let text = try await client.strings.get(key)
+            let text = try await client.stringsByKey.get(key)
             #expect(text == "n2")
-            try await client.strings.set(key, "v")
+            try await client.stringsByKey.set(key, "v")
         }
     }
 

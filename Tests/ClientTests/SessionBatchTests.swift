@@ -23,7 +23,7 @@ struct SessionBatchTests {
             ])
             #expect(entries.values.map(\.value).sorted() == ["0", "1", "2", "3", "4"])
             for (key, entry) in entries {
-                #expect(session.minVersion(of: key) == .version(entry.version))
+                #expect(session.minVersion(of: GrepvineKey(key)) == .version(entry.version))
             }
         }
     }

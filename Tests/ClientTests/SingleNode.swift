@@ -18,6 +18,13 @@ func withSingleNode(
     }
 }
 
+extension GrepvineClient {
+    /// Like `strings`, for tests that also compare their keys with those of requests.
+    var stringsByKey: GrepvineKeyspace<GrepvineKey, String> {
+        keyspace(of: String.self, id: GrepvineKey.self)
+    }
+}
+
 extension AsyncSequence {
     /// Returns all elements.
     func collected() async throws -> [Element] {

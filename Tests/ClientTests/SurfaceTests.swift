@@ -99,6 +99,21 @@ struct SurfaceTests {
             try await compilerErrors(to: application, ["-typecheck", "-parse-as-library"]) == "")
     }
 
+    @Test(
+        "a keyspace takes only IDs of its own type",
+        arguments: [("7", true), ("7.0", false), (#""7""#, false), ("UInt32(7)", false)])
+    func typedIDs(id: String, compiles: Bool) async throws {
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let source = """
+            import Grepvine
+            func read(_ client: GrepvineClient) async throws -> String? {
+                try await client.keyspace("users:", of: String.self, id: Int.self).get(\(id))
+            }
+            """
+        let errors = try await compilerErrors(to: write(source, "Application.swift"))
+        #expect(compiles ? errors.isEmpty : errors.contains("'Int'"), "\(errors)")
+    }
+
     @Test("each snippet compiles outside this package")
     func snippets() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }

@@ -16,7 +16,7 @@ struct TaggedValueTests {
             let (starts, invalidations) = (Journal<Void>(), Journal<Void>())
             let calls = clients.map { client in
                 Task {
-                    try await client.strings.getOrCompute("home", policy: policy) {
+                    try await client.strings.with(policy: policy).getOrCompute("home") {
                         starts.add(())
                         await starts.count(clients.count)
                         return "page"
@@ -46,7 +46,7 @@ struct TaggedValueTests {
         } body: { cluster in
             let writer = try cluster.makeClient { $0.extendTimeouts() }
             let page = String(repeating: "lamp ", count: 200)
-            _ = try await writer.strings.getOrCompute("home", policy: policy) { page }
+            _ = try await writer.strings.with(policy: policy).getOrCompute("home") { page }
             try await expectHits(of: page, in: cluster)
             for server in cluster.servers {
                 while try await !server.prometheusText().contains(/_compressed_values [1-9]/) {
@@ -60,9 +60,10 @@ struct TaggedValueTests {
     @Test("tags and stamps move with their partitions", .long)
     func move() async throws {
         try await withTestCluster(nodes: 3) { cluster in
-            let cache = try cluster.makeClient { $0.extendTimeouts() }.strings
+            let cache = try cluster.makeClient { $0.extendTimeouts() }
+                .keyspace(of: String.self, id: Int.self)
             func count(of text: String) async throws -> Int {
-                try await cache.getOrCompute(0..<500, policy: policy) { missing in
+                try await cache.with(policy: policy).getOrCompute(0..<500) { missing in
                     Dictionary(uniqueKeysWithValues: missing.map { ($0, text) })
                 }.values.count { $0 == text }
             }
@@ -94,8 +95,8 @@ struct TaggedValueTests {
             for address in cluster.addresses { _ = try await client.members(of: address) }
             repeat {
                 let cache = client.strings
-                let batch = try await cache.getOrCompute(["home"], policy: policy) { _ in [:] }
-                let single = try await cache.getOrCompute("home", policy: policy) { "again" }
+                let batch = try await cache.with(policy: policy).getOrCompute(["home"]) { _ in [:] }
+                let single = try await cache.with(policy: policy).getOrCompute("home") { "again" }
                 try #require(batch == ["home": page] && single == page)
             } while client.nearCacheStatistics.map { $0.hits < 4 } == true
         }
@@ -107,7 +108,7 @@ struct TaggedValueTests {
             func offer(_ compute: @escaping @Sendable () async throws -> String?) async throws
                 -> String?
             {
-                try await client.strings.getOrCompute("offer", policy: policy, compute)
+                try await client.strings.with(policy: policy).getOrCompute("offer", compute)
             }
             var offers = [try await offer { nil }]
             try await client.invalidate(tag: "shop:stock")
@@ -141,15 +142,16 @@ struct TaggedValueTests {
             }
             let shop = client.keyspace("shop:", of: Int.self)
             try await client.withLease("shop:job", ttl: .seconds(600)) { _ in }
-            let first = try await shop.getOrCompute("offers", policy: policy) { 1 }
-            let cached = try await shop.getOrCompute("offers", policy: policy) { 2 }
+            let first = try await shop.with(policy: policy).getOrCompute("offers") { 1 }
+            let cached = try await shop.with(policy: policy).getOrCompute("offers") { 2 }
             try await client.invalidate(tag: "shop:prices")
-            let renewed = try await shop.getOrCompute("offers", policy: policy) { 3 }
+            let renewed = try await shop.with(policy: policy).getOrCompute("offers") { 3 }
             #expect([first, cached, renewed] == [1, 1, 3])
             let refusals = [
                 await thrown { try await client.invalidate(tag: "bank:rates") },
                 await thrown {
-                    try await shop.getOrCompute("offers", policy: .init(tags: ["bank:rates"])) { 4 }
+                    try await shop.with(policy: .init(tags: ["bank:rates"])).getOrCompute("offers")
+                    { 4 }
                 },
             ]
             #expect(refusals.map { $0?.code } == [.permissionDenied, .permissionDenied])

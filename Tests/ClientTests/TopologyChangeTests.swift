@@ -33,7 +33,7 @@ struct TopologyChangeTests {
     func newerEpoch() async throws {
         try await owners.withOwners(greeting: .welcome()) { client, cluster in
             for node in cluster.nodes { node.onOwnerFrame { _ in .write(.accepted, epoch: 2) } }
-            try await client.bytes.with(consistency: .quorum).set(key, [1])
+            try await client.allKeys.with(consistency: .quorum).set(key, [1])
             #expect(owners.coordinatedRequests(cluster).isEmpty)
         }
     }
@@ -48,8 +48,8 @@ struct TopologyChangeTests {
                 draft.settings.values = ["read-consistency": read, "write-consistency": write]
                 topology = draft.build()
                 try await announce(topology, by: cluster.nodes[0], to: client)
-                #expect(try await client.bytes.set(key, [1]).acks == acks)
-                #expect(try await client.bytes.entry(key)?.mayBeStale == (read == "one"))
+                #expect(try await client.allKeys.set(key, [1]).acks == acks)
+                #expect(try await client.allKeys.entry(key)?.mayBeStale == (read == "one"))
             }
             #expect(owners.coordinatedRequests(cluster).isEmpty)
         }
@@ -61,11 +61,11 @@ struct TopologyChangeTests {
         defer { cluster.stop() }
         let node = cluster.nodes[0]
         try await withGrepvineClient(.untimed(seeds: cluster.seeds)) { client in
-            try await client.strings.delete(key)
+            try await client.stringsByKey.delete(key)
             node.isForming.store(true, ordering: .relaxed)
             node.closeConnections()
             while node.requests.all.count(where: \.isTopology) < 2 {
-                _ = try? await client.strings.delete(key)
+                _ = try? await client.stringsByKey.delete(key)
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
@@ -77,7 +77,7 @@ struct TopologyChangeTests {
             for node in cluster.nodes {
                 node.onOwnerFrame { _ in .write(.notOwner(epoch: 2), epoch: 2) }
             }
-            try await client.bytes.with(consistency: .quorum).set(key, [1])
+            try await client.allKeys.with(consistency: .quorum).set(key, [1])
             #expect(
                 owners.coordinatedRequests(cluster) == [
                     .set(key, value: [1], .bytes, .never, .quorum, retrying: nil)
@@ -95,8 +95,8 @@ struct TopologyChangeTests {
             let move = PartitionMove(source: cluster.nodes[0].id, destination: nil)
             draft.begin(move, of: Partition(of: key))
             try await announce(draft.build(), by: cluster.nodes[0], to: client)
-            try await client.bytes.with(consistency: .quorum).set(key, [1])
-            _ = try await client.strings.with(consistency: .quorum).get(key)
+            try await client.allKeys.with(consistency: .quorum).set(key, [1])
+            _ = try await client.stringsByKey.with(consistency: .quorum).get(key)
             #expect(owners.coordinatedRequests(cluster).count == 2)
             #expect(cluster.nodes.flatMap(owners.frames).isEmpty)
             _ = try await client.strings.with(consistency: .quorum).get("other")
@@ -110,7 +110,7 @@ struct TopologyChangeTests {
         try await owners.withOwners { client, cluster in
             let nodes = owners.ownersInOrder(cluster)
             nodes[0].onOwnerFrame { _ in .noReply }
-            async let entry = client.strings.with(consistency: .quorum).get(FanOutTests.key)
+            async let entry = client.stringsByKey.with(consistency: .quorum).get(FanOutTests.key)
             await nodes[0].ownerFrames.first {
                 $0.contains { $0.body == .read(FanOutTests.key, wantsValue: true) }
             }
@@ -135,7 +135,7 @@ struct TopologyChangeTests {
             }
             let start = SystemClock.instant()
             while fetches.all.count < 6 {
-                try await client.bytes.with(consistency: .all).set(key, [1])
+                try await client.allKeys.with(consistency: .all).set(key, [1])
             }
             #expect(SystemClock.instant() - start >= .milliseconds(400))
         }
@@ -152,7 +152,7 @@ struct TopologyChangeTests {
             try await announce(try topology(2, members), by: cluster.nodes[0], to: client)
             for _ in 0..<20 {
                 let (text, settings) = (
-                    try await client.strings.get(key), try await client.settings()
+                    try await client.stringsByKey.get(key), try await client.settings()
                 )
                 #expect(text == "n2" && settings.map(\.value) == ["n2"])
             }
@@ -168,11 +168,13 @@ struct TopologyChangeTests {
         seed.onRequest(FakeCluster.script(seed, try topology(1, [seed.member])))
         successor.onRequest(FakeCluster.script(successor, last))
         try await withGrepvineClient(.untimed(seeds: [seed.address])) { client in
-            let first = try await client.strings.get(key)
+            let first = try await client.stringsByKey.get(key)
             #expect(first == "n1")
             seed.announce(last)
             await seed.closed.count(1)
-            let (text, settings) = (try await client.strings.get(key), try await client.settings())
+            let (text, settings) = (
+                try await client.stringsByKey.get(key), try await client.settings()
+            )
             #expect(text == "n2" && settings.map(\.value) == ["n2"])
             #expect(seed.hellos.all.count == 1)
         }

@@ -51,8 +51,8 @@ struct TracingTests {
     @Test("direct requests of a sampled span leave the batch and carry its context")
     func direct() async throws {
         try await withOwners { client, cluster in
-            try await client.strings.with(consistency: .all).set(FanOutTests.key, "purple")
-            _ = try await client.strings.with(consistency: .all).get(FanOutTests.key)
+            try await client.stringsByKey.with(consistency: .all).set(FanOutTests.key, "purple")
+            _ = try await client.stringsByKey.with(consistency: .all).get(FanOutTests.key)
             for node in cluster.nodes {
                 let traces = node.ownerFrames.all.map(\.header.trace)
                 #expect(traces == [Self.context(span: 1), Self.context(span: 2)])
@@ -65,8 +65,8 @@ struct TracingTests {
     func unsampled() async throws {
         try await withOwners { client, cluster in
             try await RecordingHooks.$traceFlags.withValue("00") {
-                try await client.strings.with(consistency: .all).set(FanOutTests.key, "purple")
-                _ = try await client.strings.with(consistency: .all).get(FanOutTests.key)
+                try await client.stringsByKey.with(consistency: .all).set(FanOutTests.key, "purple")
+                _ = try await client.stringsByKey.with(consistency: .all).get(FanOutTests.key)
             }
             for node in cluster.nodes {
                 #expect(node.ownerFrames.all.map(\.header.trace) == [.none, .none])

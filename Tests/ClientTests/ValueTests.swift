@@ -28,7 +28,7 @@ struct ValueTests {
         let configured = try await sent(read: .all) { _ = try await $0.strings.get("k") }
         #expect(configured == .get("k", .all))
         let write = try await sent(write: .quorum) { try await $0.strings.delete("k") }
-        #expect(write == .delete("k", .quorum))
+        #expect(write == .delete("k", .quorum, reportsExistence: false))
         let plain = try await sent { try await $0.bytes.setExpiration(of: "k", to: .never) }
         #expect(plain == .expire("k", .never, nil))
     }

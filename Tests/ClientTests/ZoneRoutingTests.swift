@@ -47,7 +47,7 @@ struct ZoneRoutingTests {
         try await withZones(client: "c") { client, cluster in
             cluster.nodes[0].onOwnerFrame(FanOutTests.owner(10, "direct"))
             for node in cluster.nodes[1...] { node.onOwnerFrame(FanOutTests.witness()) }
-            let keyspace = client.strings.with(consistency: level)
+            let keyspace = client.stringsByKey.with(consistency: level)
             let first = try await keyspace.get(FanOutTests.key)
             let second = try await keyspace.get(FanOutTests.key)
             #expect(first == cluster.nodes[2].name && second == "direct")
@@ -64,7 +64,7 @@ struct ZoneRoutingTests {
                 node.dataRequests.filter { if case .settings = $0 { false } else { true } }
             }
             let increment = Request.atomic("k", AtomicCommand("incrby", "1"))
-            #expect(requests == [[], [], [increment, .delete("k", nil)]])
+            #expect(requests == [[], [], [increment, .delete("k", nil, reportsExistence: false)]])
         }
     }
 
@@ -88,8 +88,9 @@ struct ZoneRoutingTests {
     @Test("LOCAL_QUORUM becomes QUORUM if the client's zone has no owner")
     func fallback() async throws {
         try await withZones(client: "d") { client, cluster in
-            _ = try await client.strings.with(consistency: .localQuorum).delete("k")
-            #expect(cluster.nodes.flatMap(\.dataRequests).contains(.delete("k", .quorum)))
+            try await client.strings.with(consistency: .localQuorum).setExpiration(
+                of: "k", to: .never)
+            #expect(cluster.nodes.flatMap(\.dataRequests).contains(.expire("k", .never, .quorum)))
         }
     }
 }

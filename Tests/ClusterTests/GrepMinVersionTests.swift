@@ -39,7 +39,8 @@ extension ClusterTests {
 
         /// Writes every key and returns the versions written.
         private static func write(
-            _ text: String, _ strings: GrepvineKeyspace<String>, _ level: GrepvineConsistency
+            _ text: String, _ strings: GrepvineKeyspace<String, String>,
+            _ level: GrepvineConsistency
         ) async throws -> [GrepQuery.KeyVersion] {
             var seen: [GrepQuery.KeyVersion] = []
             for key in keys {

@@ -22,8 +22,8 @@ extension ClusterTests {
                     // The seed tracks the keys of which it is the first owner.
                     let topology = try await web.topology()
                     let price = try #require(
-                        (0..<100).map { GrepvineKey("price:\($0)") }.first { key in
-                            let owner = topology.owners(of: Partition(of: key))[0]
+                        (0..<100).map { "price:\($0)" }.first { key in
+                            let owner = topology.owners(of: Partition(of: GrepvineKey(key)))[0]
                             return topology.member(owner)?.name == cluster.plans[0].name
                         })
                     try await eventually("the price is in the near cache") { () -> Bool in
@@ -39,10 +39,12 @@ extension ClusterTests {
                         try await editor.strings.delete(price)
                         try await editor.invalidate(tag: "prices")
                         let policy = GrepvineComputePolicy(tags: ["prices"])
-                        let page = try await web.strings.getOrCompute("page", policy: policy) {
+                        let page = try await web.strings.with(policy: policy).getOrCompute("page") {
                             try await web.strings.getOrCompute(price) { "new" }
                         }
-                        let shared = try await editor.strings.getOrCompute("page", policy: policy) {
+                        let shared = try await editor.strings.with(policy: policy).getOrCompute(
+                            "page"
+                        ) {
                             "new"
                         }
                         #expect(page == "new" && shared == "new")
@@ -62,7 +64,7 @@ extension ClusterTests {
                         for tag in tags {
                             let policy = GrepvineComputePolicy(tags: [tag])
                             values.insert(
-                                try await cache.getOrCompute(tag, policy: policy) { value })
+                                try await cache.with(policy: policy).getOrCompute(tag) { value })
                         }
                         return values
                     }
@@ -136,16 +138,16 @@ extension ClusterTests {
                 let keys = Set((0..<50).map { GrepvineKey("users:\($0)") })
                 try await withGrepvineClient(cluster.direct) { client in
                     let changed = try await changedKeys(of: client, including: keys) {
-                        let users = client.keyspace("users:", of: String.self)
+                        let users = client.keyspace("users:", of: String.self, id: Int.self)
                         let policy = GrepvineComputePolicy(tags: ["users", "people"])
-                        _ = try await users.getOrCompute(0, policy: policy) { "ada" }
-                        _ = try await users.getOrCompute(1..<50, policy: policy) { missing in
+                        _ = try await users.with(policy: policy).getOrCompute(0) { "ada" }
+                        _ = try await users.with(policy: policy).getOrCompute(1..<50) { missing in
                             Dictionary(uniqueKeysWithValues: missing.map { ($0, "bob") })
                         }
                         try await client.invalidate(tag: "people")
                     }
                     var listed: Set<GrepvineKey> = []
-                    for try await id in client.bytes.ids() { listed.insert(id) }
+                    for try await id in client.bytes.ids() { listed.insert(GrepvineKey(id)) }
                     var byName = GrepQuery("users|people")
                     byName.target = .keys
                     let named = try await hits(of: byName, client)

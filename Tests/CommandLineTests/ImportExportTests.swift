@@ -80,7 +80,7 @@ struct ImportExportTests {
         try await withGrepvineClient(node.clientConfiguration) { [values] client in
             var previous = GrepvineVersion.zero
             for (key, value) in zip(keys, values) {
-                let entry = try #require(try await client.bytes.entry(key))
+                let entry = try #require(try await client.bytes.entry(String(key)))
                 #expect(entry.value == value && entry.contentType == .text)
                 #expect(entry.version.clock > previous.clock)
                 previous = entry.version
@@ -205,8 +205,9 @@ struct ImportExportTests {
         let expiry = GrepvineTime(milliseconds: 4_000_000_000_123)
         try await withGrepvineClient(node.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
-                try await client.keyspace(of: [UInt8].self, contentType: type).set(
-                    key, value, expiration: index % 2 == 1 ? .at(expiry) : .never)
+                try await client.keyspace(of: [UInt8].self, id: [UInt8].self, contentType: type)
+                    .set(
+                        key, value, expiration: index % 2 == 1 ? .at(expiry) : .never)
             }
         }
         let path = RawArgument(directory.path + "/export")
@@ -216,7 +217,7 @@ struct ImportExportTests {
         #expect(run.code == .success, "\(run.errors)")
         try await withGrepvineClient(other.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
-                let entry = try #require(try await client.bytes.entry(key))
+                let entry = try #require(try await client.allKeys.entry(GrepvineKey(key)))
                 #expect(entry.value == value && entry.contentType == type)
                 #expect(entry.expiry == (index % 2 == 1 ? expiry : nil))
             }

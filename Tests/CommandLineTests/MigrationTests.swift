@@ -39,7 +39,7 @@ struct MigrationTests {
 
     private func entry(_ key: GrepvineKey) async throws -> GrepvineEntry<[UInt8]>? {
         try await withGrepvineClient(node.clientConfiguration) {
-            try await $0.bytes.entry(key)
+            try await $0.allKeys.entry(key)
         }
     }
 

@@ -290,7 +290,7 @@ struct RPCAccessTests {
         }
         let refused = WriteReplyMessage(.refused(.badRequest)).encoded()
         let foreign = Self.record("other/a", ahead: 9, in: node.test)
-        let tombstone = Self.record("team/a", ahead: 9, in: node.test, kind: .tombstone)
+        let tombstone = Self.record("other/a", ahead: 9, in: node.test, kind: .tombstone)
         for record in [foreign, tombstone] {
             #expect(
                 client.send(.write, WriteMessage().encoded(with: record)).map(\.body) == [refused])
@@ -307,6 +307,24 @@ struct RPCAccessTests {
         #expect(node.test.metrics.access.deniedRequests == denied + 1)
         let accept = WriteMessage(ballot: .zero).encoded(with: own)
         #expect(client.send(.write, accept).isEmpty && client.session.state == .closing)
+    }
+
+    @Test("a direct tombstone needs the permission for DEL, and may have no expiry")
+    func directTombstone() throws {
+        let node = try SecureTestNode()
+        let clock = HybridTimestamp(node.test.now.wall + .milliseconds(9))
+        let tombstone = Record.tombstone("team/a", GrepvineVersion(clock: clock, origin: 2))
+        var expiring = tombstone
+        expiring.expiry = node.test.now.wall + .seconds(86_400)
+        let attempts: [(rules: [String], record: Record, isAccepted: Bool)] = [
+            (["-del"], tombstone, false), ([], expiring, false), (["-set"], tombstone, true),
+        ]
+        for (rules, record, isAccepted) in attempts {
+            let client = try node.client(Self.team + rules)
+            let replies = client.send(.writeBatch, Self.id(1) + record.encoded())
+            #expect((replies.map(\.body) == [Self.id(1)]) == isAccepted)
+            #expect((try node.text(of: "team/a") == nil) == isAccepted)
+        }
     }
 
     @Test("a restricted user cannot push the node's clock ahead in steps")

@@ -32,7 +32,7 @@ struct PublicNamesTests {
         GrepvineKeyspace GrepvineKeyspaceProtocol GrepvineBytesConvertible GrepvineComputePolicy
         GrepvineBatchResult GrepvineCondition GrepvineConsistency GrepvineContentType
         GrepvineEntry GrepvineExpiration GrepvineKey GrepvineLease GrepvineSession GrepvineTime
-        GrepvineVersion GrepvineWriteReceipt
+        GrepvineVersion GrepvineWriteReceipt GrepvineID GrepvineCodec
         GrepvineNearCacheConfiguration GrepvineNearCacheStatistics
         GrepvineHooks GrepvineLogEvent GrepvineLogger GrepvineMetricsRecorder
         GrepvineSpan GrepvineSpanAttribute GrepvineTracer

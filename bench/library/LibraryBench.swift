@@ -24,11 +24,13 @@ enum LibraryBench {
         switch arguments.first {
         case "hit": try await NearCacheBench(seeds: seeds).measureHits()
         case "invalidation": try await NearCacheBench(seeds: seeds).measureInvalidations()
+        case "compute": try await ComputeBench.measure(seeds: seeds)
         case "embedded": try await EmbeddedNodeBench.measure()
         case "tags": try await TagBench.measure()
         default:
             throw Failure(
-                "expected `hit PORT…`, `invalidation PORT…`, `embedded`, `tags` or `soak`")
+                "expected `hit PORT…`, `invalidation PORT…`, `compute PORT…`, `embedded`,"
+                    + " `tags` or `soak`")
         }
     }
 
@@ -38,9 +40,16 @@ enum LibraryBench {
     }
 
     /// Reads a key that `load` has written.
-    static func read(_ key: String, _ keyspace: GrepvineKeyspace<[UInt8]>) async throws {
+    static func read(_ key: String, _ keyspace: GrepvineKeyspace<String, [UInt8]>) async throws {
         guard try await keyspace.get(key)?.count == value.count else {
             throw Failure("\(key) has lost its value")
+        }
+    }
+
+    /// Reads a key that `load` has written, with `getOrCompute`.
+    static func hit(_ key: String, _ keyspace: GrepvineKeyspace<String, [UInt8]>) async throws {
+        _ = try await keyspace.getOrCompute(key) { () -> [UInt8] in
+            throw Failure("\(key) was not a hit")
         }
     }
 

@@ -6,15 +6,13 @@ enum TagBench {
     static func measure() async throws {
         try await withTestCluster(nodes: 3) { cluster in
             func hit(_ name: String, tags: [String]) async throws -> TimedCall {
-                let cache = cluster.client.keyspace("\(name):", of: [UInt8].self)
-                let policy = GrepvineComputePolicy(tags: tags)
+                let cache = cluster.client.keyspace(
+                    "\(name):", of: [UInt8].self, policy: .init(tags: tags))
                 for key in LibraryBench.keys {
-                    _ = try await cache.getOrCompute(key, policy: policy) { LibraryBench.value }
+                    _ = try await cache.getOrCompute(key) { LibraryBench.value }
                 }
                 return TimedCall(name: name, callsPerRound: 200, measuresCPU: true) { key in
-                    _ = try await cache.getOrCompute(key, policy: policy) { () -> [UInt8] in
-                        throw LibraryBench.Failure("\(key) was not a hit")
-                    }
+                    try await LibraryBench.hit(key, cache)
                 }
             }
             try await TimedCall.compare(

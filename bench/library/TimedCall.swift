@@ -9,6 +9,8 @@ struct TimedCall {
     let callsPerRound: Int
     /// Whether the time is the CPU time of the whole process, and not the wall time.
     var measuresCPU = false
+    /// The number of operations in one call. The reported time is that of one operation.
+    var operations = 1
     let call: (_ key: String) async throws -> Void
 
     /// Runs the calls in alternating rounds, and reports the time of each in its median round.
@@ -31,6 +33,6 @@ struct TimedCall {
             try await call(keys[number % keys.count])
         }
         let time = measuresCPU ? .microseconds(clock() - startCPU) : start.duration(to: .now)
-        return time / callsPerRound
+        return time / (callsPerRound * operations)
     }
 }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// The requests of a batch that go to one owner, sent with a sliding window. The window halves when
-/// the client or a node is overloaded, and grows with each reply.
+/// a node is overloaded, and grows with each reply.
 struct BatchWindow<Output: Sendable>: Sendable {
     typealias Item = (key: GrepvineKey, request: TypedRequest<Output>)
     typealias Outcome = (key: GrepvineKey, result: Result<Output, GrepvineError>)
@@ -121,6 +121,7 @@ extension GrepvineClient {
         _ items: [BatchWindow<Output>.Item], stopsAtFailure: Bool = false, timeout: Duration?,
         overloadTimeout: Duration? = nil
     ) async throws -> [BatchWindow<Output>.Outcome] {
+        defer { keepCallerIsolation() }
         try Task.checkCancellation()
         guard !items.isEmpty else { return [] }
         let start = SystemClock.instant()

@@ -6,14 +6,14 @@ public import GrepvineDistCore
 /// batch uses at most a quarter of `maxInFlight`, and waits for capacity. A keyspace's timeout
 /// limits the whole batch, whereas the configuration's starts again with each success.
 ///
-/// Results hold each ID as a `GrepvineKey`, because `String` treats different bytes as equal if
-/// they are canonically equivalent. They can be subscripted with any ID.
+/// Results are keyed by the caller's IDs. Swift treats canonically equivalent strings as equal
+/// although they are different keys, so use `GrepvineKey` as the ID type to tell such keys apart.
 extension GrepvineKeyspace {
     /// Reads several values concurrently, and returns them by ID. Missing keys are omitted.
     ///
     /// - Throws: The first error of any read.
-    public func get(_ ids: some Sequence<some GrepvineBytesConvertible>) async throws
-        -> [GrepvineKey: Value]
+    public func get(_ ids: some Sequence<ID>) async throws
+        -> [ID: Value]
     {
         try await entries(ids).mapValues(\.value)
     }
@@ -22,14 +22,14 @@ extension GrepvineKeyspace {
     /// omitted.
     ///
     /// - Throws: The first error of any read.
-    public func entries(_ ids: some Sequence<some GrepvineBytesConvertible>) async throws
-        -> [GrepvineKey: GrepvineEntry<Value>]
+    public func entries(_ ids: some Sequence<ID>) async throws
+        -> [ID: GrepvineEntry<Value>]
     {
-        let entries = try await operations.entries(of: ids.map { key(for: $0) })
-        return Dictionary(
-            uniqueKeysWithValues: try entries.map { key, entry in
-                (droppingPrefix(of: key), GrepvineEntry(try codec.value(of: entry, at: key), entry))
-            })
+        let keys = Dictionary(ids.map { ($0, key(for: $0)) }) { first, _ in first }
+        let entries = try await operations.currentEntries(of: Array(keys.values), rules.tags)
+        return try keys.compactMapValues { key in
+            try entries[key].map { GrepvineEntry(try codec.value(of: $0, at: key), $0) }
+        }
     }
 
     /// Writes several values concurrently.
@@ -37,49 +37,94 @@ extension GrepvineKeyspace {
     ///     try await client.strings.set(["a": "1", "b": "2"]).throwIfFailed()
     ///
     /// - Returns: A receipt or an error for each ID.
-    /// - Throws: `badValue`, before anything is sent, if a value cannot be encoded. Otherwise only
-    ///   `CancellationError`, after which any of the values may have been written.
-    public func set(
-        _ values: [some GrepvineBytesConvertible & Hashable: Value],
-        expiration: GrepvineExpiration = .never
-    ) async throws -> GrepvineBatchResult {
-        let requests = try values.map { id, value in
-            let (key, bytes) = (key(for: id), try codec.encode(value))
-            let level = operations.writeLevel(of: key)
-            return (key, Request.set(key, value: bytes, codec.contentType, expiration, level))
+    /// - Throws: Before any value is sent, `badValue` if one cannot be encoded, or the error of
+    ///   reading the policy's tags. Otherwise only `CancellationError`, after which any of the
+    ///   values may have been written.
+    public func set(_ values: [ID: Value], expiration: GrepvineExpiration = .never) async throws
+        -> GrepvineBatchResult<ID>
+    {
+        let encoded = try values.map { (id: $0, key: key(for: $0), bytes: try codec.encode($1)) }
+        let stamp = try await stampForWrite()
+        let type = codec.contentType
+        var requests: [GrepvineKey: Request] = [:]
+        for (_, key, bytes) in encoded {
+            requests[key] =
+                rules.tags.isEmpty
+                ? .set(key, value: bytes, type, expiration, operations.writeLevel(of: key))
+                : .atomic(key, try .set(bytes, type, expiration, stamp: stamp))
         }
-        return try await write(requests, as: .setMany)
+        let outcomes = try await operations.write(requests, as: .setMany)
+        return result(of: outcomes, for: encoded.map { ($0.id, $0.key) })
     }
 
     /// Deletes several keys concurrently. Duplicates are deleted once.
     ///
     /// - Returns: A receipt or an error for each ID.
     /// - Throws: Only `CancellationError`, after which any of the keys may have been deleted.
-    public func delete(_ ids: some Sequence<some GrepvineBytesConvertible>) async throws
-        -> GrepvineBatchResult
+    public func delete(_ ids: some Sequence<ID>) async throws
+        -> GrepvineBatchResult<ID>
     {
-        let keys = Set(ids.map { key(for: $0) })
-        let requests = keys.map { ($0, Request.delete($0, operations.writeLevel(of: $0))) }
-        return try await write(requests, as: .deleteMany)
+        let keys = ids.map { (id: $0, key: key(for: $0)) }
+        let outcomes = try await operations.delete(keys.map(\.key), reportsExistence: false)
+        return result(of: outcomes, for: keys)
     }
 
-    private func write(_ requests: [(GrepvineKey, Request)], as name: ObservedOperation.Name)
-        async throws -> GrepvineBatchResult
-    {
-        try await client.observe(name, batchSize: requests.count) {
-            let outcomes = try await client.send(
-                requests.map { ($0, TypedRequest.receipt(for: $1)) }, timeout: operations.timeout)
-            for case (let key, .success(let receipt)) in outcomes {
-                operations.session?.record(receipt.version, of: key)
+    private func result(
+        of outcomes: KeyOperations.WriteOutcomes, for keys: [(id: ID, key: GrepvineKey)]
+    ) -> GrepvineBatchResult<ID> {
+        var result = GrepvineBatchResult<ID>()
+        for (id, key) in keys {
+            guard let outcome = outcomes[key] else {
+                preconditionFailure("a batch has no outcome for one of its keys")
             }
-            return GrepvineBatchResult(outcomes.map { (droppingPrefix(of: $0), $1) })
-        } failure: { result in
-            result.errors.min { $0.key < $1.key }?.value
+            result.record(outcome, for: id)
         }
+        return result
     }
 }
 
 extension KeyOperations {
+    package typealias WriteOutcomes = [GrepvineKey: Result<GrepvineWriteReceipt, GrepvineError>]
+
+    /// Deletes several keys.
+    ///
+    /// - Parameters:
+    ///   - reportsExistence: Whether each receipt must say if its key had a value, as Redis's `DEL`
+    ///     does. That takes a Paxos round for each key.
+    ///   - version: The version of an earlier attempt to delete the only key.
+    package func delete(
+        _ keys: [GrepvineKey], reportsExistence: Bool, retrying version: GrepvineVersion? = nil
+    ) async throws -> WriteOutcomes {
+        var requests: [GrepvineKey: Request] = [:]
+        for key in keys {
+            requests[key] = .delete(
+                key, writeLevel(of: key), retrying: version, reportsExistence: reportsExistence)
+        }
+        return try await write(requests, as: .deleteMany)
+    }
+
+    fileprivate func write(_ requests: [GrepvineKey: Request], as name: ObservedOperation.Name)
+        async throws -> WriteOutcomes
+    {
+        try await client.observe(name, batchSize: requests.count) {
+            let items = requests.map { ($0, TypedRequest.writeOutcome(of: $1)) }
+            var outcomes: WriteOutcomes = [:]
+            for (key, result) in try await client.send(items, timeout: timeout) {
+                let outcome = result.flatMap { $0 }
+                if case .success(let receipt) = outcome {
+                    session?.record(receipt.version, of: key)
+                }
+                outcomes[key] = outcome
+            }
+            return outcomes
+        } failure: { outcomes in
+            let errors = outcomes.compactMapValues {
+                if case .failure(let error) = $0 { error } else { nil }
+            }
+            return errors.min { $0.key < $1.key }?.value
+        }
+    }
+
     /// Reads several keys. A session reads each from one owner, and not through the near cache.
     package func entries(of keys: [GrepvineKey]) async throws -> [GrepvineKey: StoredEntry] {
         let entries = try await entries(of: keys, defaultLevel: session == nil ? nil : .one)

@@ -133,7 +133,7 @@ package final class FeedReader {
 
     private func close() {
         guard let (number, connection) = stream.take() else { return }
-        client.closeStream(with: .changesCancel(stream: number), on: connection)
+        client.sendAndForget(.changesCancel(stream: number), on: connection)
     }
 }
 

@@ -29,10 +29,13 @@ extension GrepvineKeyspace {
         retryFor: Duration = .seconds(60)
     ) -> some AsyncSequence<GrepvineFeedEvent<GrepvineChange>, any Error> & Sendable {
         var query = ChangeQuery()
-        (query.prefix, query.start) = (key(for: prefix).bytes, start)
+        query.prefix = self.prefix + prefix.grepvineBytes
+        query.start = start
         (query.includesValues, query.includesExpiries) = (includesValues, includesExpiries)
         return Feed<GrepvineChange>(client: client, query: query, retryFor: retryFor) {
-            if case .change(let change) = $0 { change } else { nil }
+            guard case .change(var change) = $0 else { return nil }
+            change.omitsValue = !includesValues
+            return change
         }
     }
 
@@ -60,15 +63,20 @@ extension GrepvineKeyspace {
         }
     }
 
-    /// Decodes the value of a change. Returns nil for a delete or an expiry.
+    /// Decodes the value of a change. Returns nil for a delete or an expiry, and for a value that a
+    /// full cache had evicted before the feed reached it.
     ///
-    /// - Throws: `badValue` if the value cannot be decoded, or if the change of a key that was set
-    ///   has no value.
+    /// - Throws: `badValue` if the value cannot be decoded or the feed does not include values, or
+    ///   `wrongType` if the key holds a collection.
     public func value(of change: GrepvineChange) throws(GrepvineError) -> Value? {
         guard change.kind == .set else { return nil }
-        guard let bytes = change.value else {
-            throw .notApplied(.badValue, "the change of \(change.key) has no value")
+        if let bytes = change.value { return try codec.decode(bytes, change.key) }
+        guard !change.omitsValue else {
+            throw .notApplied(
+                .badValue,
+                "the change of \(change.key) has no value, because includesValues is false")
         }
-        return try codec.decode(bytes, change.key)
+        guard change.contentType?.isCollection != true else { throw .collection(at: change.key) }
+        return nil
     }
 }

@@ -123,7 +123,7 @@ extension GrepvineClient {
         let key = commands[0].dropFirst(areScripts[0] ? 3 : 1).first
         let target = key.map { PendingCall.Target.owner(Partition(of: GrepvineKey(Array($0)))) }
         let typedCall = makeCall(request, to: target ?? .anyNode(first: nil), timeout: timeout)
-        typedCall.call.isIdempotent = isReadOnly
+        typedCall.call.isReadOnlyCommand = isReadOnly
         let reply = try await perform(typedCall)
         if case .failure(let error) = reply { throw error }
         return reply

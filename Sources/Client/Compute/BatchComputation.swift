@@ -1,4 +1,5 @@
-public import GrepvineDistCore
+import GrepvineDistCore
+import GrepvineTransport
 
 extension GrepvineKeyspace {
     /// Returns many values, and computes those that are missing in one call of a closure.
@@ -8,36 +9,39 @@ extension GrepvineKeyspace {
     ///     }
     ///
     /// A result is not stored if its key is written or deleted meanwhile. Unlike the call for one
-    /// key, this one takes no leases, so concurrent callers may compute the same value. The timeout
-    /// applies to each batch of requests, and not to `compute`.
+    /// key, this one takes no leases, so concurrent callers may compute the same value. A stale value
+    /// counts as missing, and "not found" is not remembered. The timeout applies to each batch of
+    /// requests, and not to `compute`.
     ///
     /// - Parameters:
     ///   - ids: The keys without the prefix. Duplicates are read once.
-    ///   - policy: The lifetime and the tags of all values. A stale value counts as missing, and
-    ///     "not found" is not remembered.
     ///   - compute: Returns the values of the missing IDs, which it gets in the order of `ids`. It
     ///     runs in the caller's task, and not at all if no ID is missing. Its reads bypass the near
     ///     cache.
     /// - Returns: The values by ID, without those that `compute` has left out.
-    /// - Throws: The error thrown by `compute`, `CancellationError`, or a refused permission.
-    public func getOrCompute<ID: GrepvineBytesConvertible & Hashable>(
-        _ ids: some Sequence<ID>, policy: GrepvineComputePolicy = GrepvineComputePolicy(),
-        _ compute: (_ missing: [ID]) async throws -> [ID: Value]
-    ) async throws -> [GrepvineKey: Value] {
-        var (keys, idsByKey): ([GrepvineKey], [GrepvineKey: ID]) = ([], [:])
-        for id in ids {
+    /// - Throws: The error thrown by `compute`, `CancellationError`, a refused permission, or
+    ///   `timedOut` if the reads have waited too long for `maxInFlight`.
+    public func getOrCompute(
+        _ ids: some Sequence<ID>, _ compute: (_ missing: [ID]) async throws -> [ID: Value]
+    ) async throws -> [ID: Value] {
+        var keys: [GrepvineKey] = []
+        var idsByKey: [GrepvineKey: ID] = [:]
+        var seen: Set<ID> = []
+        for id in ids where seen.insert(id).inserted {
             let key = key(for: id)
             if idsByKey.updateValue(id, forKey: key) == nil { keys.append(key) }
         }
-        let computation = BatchComputation(
-            operations: operations, rules: ComputeRules(policy, codec, isOptional: false))
+        let computation = BatchComputation(operations: operations, rules: rules)
         let values = try await client.observe(.getOrComputeMany, batchSize: keys.count) {
             try await computation.values(of: keys) { missing in
                 let computed = try await compute(missing.compactMap { idsByKey[$0] })
-                return Dictionary(computed.map { (key(for: $0), $1) }) { $1 }
+                let results = missing.map { ($0, idsByKey[$0].flatMap { computed[$0] }) }
+                return Dictionary(uniqueKeysWithValues: results).compactMapValues { $0 }
             }
         }
-        return Dictionary(uniqueKeysWithValues: values.map { (droppingPrefix(of: $0), $1) })
+        var results: [ID: Value] = [:]
+        for (key, id) in idsByKey { results[id] = values[key] }
+        return results
     }
 }
 
@@ -54,8 +58,9 @@ private struct BatchComputation<Value: Sendable>: Sendable {
     func values(
         of keys: [GrepvineKey], _ compute: ([GrepvineKey]) async throws -> [GrepvineKey: Value]
     ) async throws -> [GrepvineKey: Value] {
+        defer { keepCallerIsolation() }
         var failed: Set<GrepvineKey> = []
-        let level = rules.tags.keys.isEmpty ? nil : client.tagLevel(for: keys)
+        let level = rules.tags.isEmpty ? nil : client.tagLevel(for: keys)
         let entries = try await operations.reading(.value).entries(
             of: keys + rules.tags.keys, defaultLevel: level
         ) {
@@ -86,8 +91,7 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         do {
             if let problem = rules.problem { throw problem }
             if !replaced.isEmpty || !absent.isEmpty {
-                stamp = try await rules.tags.currentStamp(
-                    client, creating: true, timeout: operations.timeout)
+                stamp = try await rules.tags.stampForWrite(client, timeout: operations.timeout)
             }
         } catch let failure as GrepvineError {
             try tolerate(failure)

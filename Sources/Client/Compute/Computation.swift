@@ -16,7 +16,7 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     let client: GrepvineClient
-    let lookup: ComputeLookup
+    let lookup: TaggedRead
     let rules: ComputeRules<Value>
     /// The time after which `compute` is cancelled.
     let timeLimit: Duration
@@ -34,7 +34,7 @@ struct Computation<Value: Sendable>: Sendable {
     var key: GrepvineKey { lookup.key }
 
     init(
-        client: GrepvineClient, lookup: ComputeLookup, rules: ComputeRules<Value>,
+        client: GrepvineClient, lookup: TaggedRead, rules: ComputeRules<Value>,
         timeLimit: Duration,
         compute: @escaping @Sendable @concurrent () async throws -> Value?
     ) {
@@ -108,7 +108,7 @@ struct Computation<Value: Sendable>: Sendable {
             if let leasedAt {
                 let state = try await inspect(.inspect)
                 if isStale(state) {
-                    stamp = try await rules.tags.currentStamp(client, creating: true)
+                    stamp = try await rules.tags.stampForWrite(client)
                     try await run(from: state, leasedAt: leasedAt, detach: nil).check()
                 }
                 return await release()
@@ -141,6 +141,8 @@ struct Computation<Value: Sendable>: Sendable {
             do {
                 if let outcome = try await attempt(detach) { return outcome }
                 failingSince = nil
+            } catch let failure as GrepvineError where failure.isDueToClientLimit {
+                failingSince = nil
             } catch let failure as GrepvineError where failure.isTransient {
                 let since = failingSince ?? SystemClock.instant()
                 if SystemClock.instant() - since >= client.configuration.timeout { throw failure }
@@ -166,7 +168,7 @@ struct Computation<Value: Sendable>: Sendable {
             let (outcome, version) = try await read()
             guard outcome == nil, version == placeholder.version else { return outcome }
         }
-        stamp = try await rules.tags.currentStamp(client, creating: true)
+        stamp = try await rules.tags.stampForWrite(client)
         return await run(from: placeholder, leasedAt: leasedAt, detach: detach)
     }
 

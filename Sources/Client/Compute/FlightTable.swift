@@ -1,8 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The running reads and computations of one client, each with the callers that share it
-/// (single flight).
+/// The running computations of one client, each with the callers that share it (single flight).
 ///
 /// A flight runs in a task of its own, so it does not depend on the caller that started it. It goes
 /// on when its last caller has left, so that later callers get its result.
@@ -12,13 +11,12 @@ final class FlightTable: @unchecked Sendable {
     /// The calls that can share a flight.
     struct ID: Hashable {
         enum Kind: Hashable {
-            case read
             case computation(isOptional: Bool)
             /// A computation without the cluster, which cannot notice a delete.
             case uncached(isOptional: Bool)
         }
 
-        let lookup: ComputeLookup
+        let lookup: TaggedRead
         let kind: Kind
         /// The type of the flight's value.
         let type: ObjectIdentifier
@@ -95,15 +93,13 @@ final class FlightTable: @unchecked Sendable {
 
     /// The number of callers that wait for a computation.
     var callerCount: Int {
-        lock.withLock {
-            flights.values.reduce(0) { $0 + ($1.id.kind == .read ? 0 : $1.callers.count) }
-        }
+        lock.withLock { flights.values.reduce(0) { $0 + $1.callers.count } }
     }
 
     /// Joins the open flight or starts one, and returns its outcome or throws its error. The caller
     /// joins a second flight at most, because that one begins after the caller's arrival.
     func outcome(
-        _ kind: ID.Kind, of lookup: ComputeLookup, as type: (some Sendable).Type,
+        _ kind: ID.Kind, of lookup: TaggedRead, as type: (some Sendable).Type,
         until deadline: Instant, _ work: @escaping Work
     ) async throws -> Outcome {
         let id = ID(lookup: lookup, kind: kind, type: ObjectIdentifier(type))
@@ -118,7 +114,7 @@ final class FlightTable: @unchecked Sendable {
                 // A computation goes on without its callers, and may still store its result.
                 throw GrepvineError(
                     .timedOut, "the value of \(lookup.key) was not ready in time",
-                    isDefinite: kind == .read)
+                    isDefinite: false)
             }
             try reply?.check()
             if let reply { return reply }

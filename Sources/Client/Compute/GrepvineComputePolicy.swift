@@ -1,8 +1,8 @@
 public import GrepvineDistCore
 import GrepvineTransport
 
-/// How `getOrCompute` stores a result, and when it computes it again. Use the same policy in all
-/// calls for a key. See <doc:CachingPatterns>.
+/// The lifetime of a keyspace's computed values, and the tags that invalidate its values. See
+/// <doc:CachingPatterns>.
 public struct GrepvineComputePolicy: Hashable, Sendable {
     /// When a computed value stops being fresh: `.never`, `.at` a time, or `.after` a positive
     /// duration.
@@ -13,7 +13,8 @@ public struct GrepvineComputePolicy: Hashable, Sendable {
     /// How long calls return nil without computing after a closure has returned nil. It must be
     /// positive, and counts as at most ten minutes. A write or delete of the key ends that time.
     public var notFoundTTL: Duration?
-    /// The value's tags, for ``GrepvineClient/invalidate(tag:timeout:)``.
+    /// The tags of the values, for ``GrepvineClient/invalidate(tag:timeout:)``. They also apply to
+    /// the keyspace's reads, and to `set` and `update`.
     public var tags: [String]
 
     /// Creates a policy. By default a value never expires, and "not found" is not remembered.
@@ -26,24 +27,28 @@ public struct GrepvineComputePolicy: Hashable, Sendable {
     }
 }
 
-/// The rules by which one `getOrCompute` call judges entries and stores results.
+/// The rules by which a keyspace judges entries and stores results.
 struct ComputeRules<Value: Sendable>: Sendable {
-    private let codec: ValueCodec<Value>
-    private let expiration: GrepvineExpiration
-    let staleWindow: Duration
-    /// Whether the caller accepts nil as a result.
-    let isOptional: Bool
-    /// Nil unless the caller accepts nil, and the policy remembers it.
-    let notFoundTTL: Duration?
+    let codec: GrepvineCodec<Value>
     let tags: TagSet
+    let staleWindow: Duration
+    private let expiration: GrepvineExpiration
+    private let configuredNotFoundTTL: Duration?
+    /// Whether the caller accepts nil as a result.
+    var isOptional = false
 
-    init(_ policy: GrepvineComputePolicy, _ codec: ValueCodec<Value>, isOptional: Bool) {
-        (self.codec, self.isOptional, tags) = (codec, isOptional, TagSet(policy.tags))
-        (expiration, staleWindow) = (policy.expiration, policy.staleWhileRevalidate.clamped)
-        notFoundTTL =
-            isOptional
-            ? policy.notFoundTTL.map { min($0.clamped, ComputeCommand.maxNotFoundTTL) } : nil
+    init(_ policy: GrepvineComputePolicy, _ codec: GrepvineCodec<Value>) {
+        self.codec = codec
+        tags = TagSet(policy.tags)
+        staleWindow = policy.staleWhileRevalidate.clamped
+        expiration = policy.expiration
+        configuredNotFoundTTL = policy.notFoundTTL.map {
+            min($0.clamped, ComputeCommand.maxNotFoundTTL)
+        }
     }
+
+    /// Nil unless the caller accepts nil, and the policy remembers it.
+    var notFoundTTL: Duration? { isOptional ? configuredNotFoundTTL : nil }
 
     /// The reason why no result can be stored with this policy, if there is one.
     var problem: GrepvineError? {
@@ -69,7 +74,7 @@ struct ComputeRules<Value: Sendable>: Sendable {
     /// Returns a result as it is stored. Its expiry includes the time for which it is served stale.
     func stored(_ value: Value, stamp: UInt64) throws(GrepvineError) -> ComputeCommand.Value {
         invariant(
-            stamp != TagSet.invalidated && (stamp == 0) == tags.keys.isEmpty, rule: "C7",
+            stamp != TagSet.invalidated && (stamp == TagSet.none) == tags.isEmpty, rule: "C7",
             "a result is stamped with generations that existed before its computation")
         let expiration: GrepvineExpiration =
             switch expiration {
@@ -96,7 +101,7 @@ extension GrepvineClient {
         let refusals: [GrepvineError.Code] = [
             .permissionDenied, .unauthenticated, .unauthorized, .tlsFailed,
         ]
-        return !refusals.contains(failure.code)
+        return !refusals.contains(failure.code) && !failure.isDueToClientLimit
             && (configuration.computesDuringOutage || !failure.isRetryable)
     }
 
@@ -104,6 +109,7 @@ extension GrepvineClient {
     ///
     /// - Parameter isStored: Whether the result may be stored. Its reads are then fenced.
     func compute<Value>(isStored: Bool, _ body: () async throws -> Value) async throws -> Value {
+        defer { keepCallerIsolation() }
         instruments?.increment(.computations)
         let fence = KeyOperations.fence ?? (isStored ? .computation : nil)
         return try await KeyOperations.$fence.withValue(fence) {

@@ -11,25 +11,23 @@ extension GrepvineKeyspace {
     /// waits for one holder of that lease at most, and then computes the value itself. The result is
     /// not stored if the key is written or deleted meanwhile. A value that cannot be read or decoded
     /// is a miss, and a result that cannot be stored is returned nevertheless.
-    /// <doc:CachingPatterns> has the details.
+    /// The keyspace's policy gives the value its lifetime and tags. <doc:CachingPatterns> has the
+    /// details.
     ///
     /// The keyspace's timeout includes waiting and computing. Without one, the configuration's
     /// `computeTimeout` applies.
     ///
     /// - Parameters:
     ///   - id: The key without the prefix.
-    ///   - policy: The value's lifetime and tags.
     ///   - compute: Produces the value. It runs in a task of its own, which continues when its
     ///     callers time out or are cancelled. Its reads bypass the near cache.
     /// - Throws: The error thrown by the computation that the call shared, `CancellationError`,
     ///   `timedOut`, or a refusal of the credentials or of a permission.
     public func getOrCompute(
-        _ id: some GrepvineBytesConvertible,
-        policy: GrepvineComputePolicy = GrepvineComputePolicy(),
+        _ id: ID,
         _ compute: @escaping @Sendable @concurrent () async throws -> Value
     ) async throws -> Value {
-        let rules = ComputeRules(policy, codec, isOptional: false)
-        guard let value = try await value(of: key(for: id), rules, compute) else {
+        guard let value = try await value(of: key(for: id), isOptional: false, compute) else {
             preconditionFailure("a call that accepts no nil has shared the result of one that does")
         }
         return value
@@ -41,45 +39,105 @@ extension GrepvineKeyspace {
     /// all processes return nil without computing.
     @_disfavoredOverload
     public func getOrCompute(
-        _ id: some GrepvineBytesConvertible,
-        policy: GrepvineComputePolicy = GrepvineComputePolicy(),
+        _ id: ID,
         _ compute: @escaping @Sendable @concurrent () async throws -> Value?
     ) async throws -> Value? {
-        try await value(of: key(for: id), ComputeRules(policy, codec, isOptional: true), compute)
+        try await value(of: key(for: id), isOptional: true, compute)
     }
 
+    @inline(__always)
     private func value(
-        of key: GrepvineKey, _ rules: ComputeRules<Value>,
+        of key: GrepvineKey, isOptional: Bool,
         _ compute: @escaping @Sendable @concurrent () async throws -> Value?
     ) async throws -> Value? {
-        let lookup = ComputeLookup(key, rules.tags, operations)
-        let cached = try lookup.cachedEntry(in: client)
-        if let entry = cached ?? nil, !rules.isStale(entry, at: client.clusterTime),
-            let value = rules.value(of: entry)
-        {
-            client.instruments?.increment(.computeHits)
-            operations.session?.record(entry.version, of: key)
-            return value
+        var options = operations.readOptions(for: key)
+        options.mode = .value
+        let read = TaggedRead(key, rules.tags, options, client)
+        let cached = try read.cachedEntry(in: client)
+        if let value = hit(cached ?? nil, at: key) { return value }
+        guard client.instruments != nil else {
+            return try await value(of: read, cached, isOptional: isOptional, compute)
         }
+        return try await client.observe(.getOrCompute) {
+            try await value(of: read, cached, isOptional: isOptional, compute)
+        }
+    }
+
+    /// Returns the value of an entry that is readable and fresh, and counts the hit.
+    @inline(never)
+    private func hit(_ entry: StoredEntry?, at key: GrepvineKey) -> Value? {
+        guard let entry, !rules.isStale(entry, at: client.clusterTime),
+            let value = rules.value(of: entry)
+        else { return nil }
+        client.instruments?.increment(.computeHits)
+        operations.session?.record(entry.version, of: key)
+        return value
+    }
+
+    /// Reads the key in the caller's task, and joins a flight only if that is no hit.
+    private func value(
+        of read: TaggedRead, _ cached: StoredEntry??, isOptional: Bool,
+        _ compute: @escaping @Sendable @concurrent () async throws -> Value?
+    ) async throws -> Value? {
         let timeout = operations.timeout ?? client.configuration.computeTimeout
         let deadline = SystemClock.instant() + timeout
+        let found: Result<StoredEntry?, GrepvineError>
+        do {
+            let entry =
+                if let cached { cached } else {
+                    try await entry(of: read, timeout, until: deadline)
+                }
+            if let value = hit(entry, at: read.key) { return value }
+            found = .success(entry)
+        } catch let failure as GrepvineError where client.computes(despite: failure) {
+            found = .failure(failure)
+        }
+        return try await computedValue(
+            of: read, after: found, isOptional: isOptional, timeout, until: deadline, compute)
+    }
+
+    /// Reads the key, and leaves half of the time for computing it in case the cluster is down. A
+    /// read that has timed out in the client's own queue is repeated instead.
+    @inline(__always)
+    private func entry(of read: TaggedRead, _ timeout: Duration, until deadline: Instant)
+        async throws -> StoredEntry?
+    {
+        let hasFallback = client.configuration.computesDuringOutage
+        var readTimeout = min(client.configuration.timeout, hasFallback ? timeout / 2 : timeout)
+        while true {
+            do {
+                return try await read.entry(
+                    in: client, timeout: readTimeout, failsFast: hasFallback)
+            } catch let failure as GrepvineError where failure.isDueToClientLimit {
+                let remaining = deadline - SystemClock.instant()
+                guard remaining > readTimeout / 2 else { throw failure }
+                readTimeout = min(readTimeout, remaining)
+            }
+        }
+    }
+
+    @inline(never)
+    private func computedValue(
+        of read: TaggedRead, after found: Result<StoredEntry?, GrepvineError>, isOptional: Bool,
+        _ timeout: Duration, until deadline: Instant,
+        _ compute: @escaping @Sendable @concurrent () async throws -> Value?
+    ) async throws -> Value? {
+        var rules = rules
+        rules.isOptional = isOptional
         // A caller with a short timeout must not end a computation that others share.
         let computation = Computation(
-            client: client, lookup: lookup, rules: rules,
+            client: client, lookup: read, rules: rules,
             timeLimit: max(timeout, client.configuration.computeTimeout), compute: compute)
-        return try await client.observe(.getOrCompute) {
-            let outcome: FlightTable.Outcome
-            do {
-                if let problem = rules.problem { throw CacheFailure(cause: problem) }
-                let entry =
-                    if let cached { cached } else { try await lookup.entry(in: client, timeout) }
-                outcome = try await computation.outcome(replacing: entry, until: deadline)
-            } catch let failure as CacheFailure {
-                return try await computation.value(despite: failure.cause, until: deadline)
-            }
-            operations.session?.record(outcome.version, of: key)
-            return try outcome.value(as: Value.self)
+        let outcome: FlightTable.Outcome
+        do {
+            if let problem = rules.problem { throw CacheFailure(cause: problem) }
+            let entry = try found.mapError(CacheFailure.init).get()
+            outcome = try await computation.outcome(replacing: entry, until: deadline)
+        } catch let failure as CacheFailure {
+            return try await computation.value(despite: failure.cause, until: deadline)
         }
+        operations.session?.record(outcome.version, of: read.key)
+        return try outcome.value(as: Value.self)
     }
 }
 
@@ -88,14 +146,12 @@ extension Computation {
     fileprivate func outcome(replacing entry: StoredEntry?, until deadline: Instant) async throws
         -> Outcome
     {
+        // A value that can be read and was no hit is stale.
         if let entry, let value = rules.value(of: entry) {
-            let isStale = rules.isStale(entry, at: client.clusterTime)
-            client.instruments?.increment(isStale ? .computeStaleHits : .computeHits)
-            if isStale {
-                client.flights.refresh(key) {
-                    var computation = self
-                    await computation.refresh()
-                }
+            client.instruments?.increment(.computeStaleHits)
+            client.flights.refresh(key) {
+                var computation = self
+                await computation.refresh()
             }
             return Outcome(value, entry.version, validAt: .distantFuture)
         }

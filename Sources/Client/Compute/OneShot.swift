@@ -22,6 +22,7 @@ final class OneShot<Value: Sendable>: @unchecked Sendable {
 
     /// Returns the value, or nil if the deadline passes or the task is cancelled first.
     func wait(until deadline: Instant) async -> Value? {
+        defer { keepCallerIsolation() }
         while !Task.isCancelled, SystemClock.instant() < deadline {
             let duration = min(deadline - SystemClock.instant(), Self.maxSleep)
             let sleeping = lock.withLock {

@@ -13,14 +13,18 @@ struct TagSet: Hashable, Sendable {
         keys = names.count < 2 ? names.map(TagKey.named) : Set(names.map(TagKey.named)).sorted()
     }
 
+    var isEmpty: Bool { keys.isEmpty }
+
+    /// The stamp of a value without tags.
+    static let none: UInt64 = 0
     /// The stamp while a tag is missing, as it is after an invalidation. No value may have it.
     static let invalidated: UInt64 = 1
 
-    /// Returns the stamp for the generations of `keys`, which is 0 only without tags. A missing tag
-    /// has the generation zero.
+    /// Returns the stamp for the generations of `keys`, which is `none` only without tags. A missing
+    /// tag has the generation zero.
     static func stamp(of generations: [GrepvineVersion]) -> UInt64 {
         guard !generations.contains(.zero) else { return invalidated }
-        return generations.reduce(0) { stamp, generation in
+        return generations.reduce(none) { stamp, generation in
             let key = SipHash.Key(low: generation.clock.rawValue, high: generation.origin)
             return max(invalidated + 1, SipHash.hash(stamp.grepvineBytes, key).low)
         }
@@ -32,32 +36,44 @@ struct TagSet: Hashable, Sendable {
     }
 
     /// Returns the stamp that a current value has, according to a quorum.
-    ///
-    /// - Parameter creating: Whether to create missing tags, as a computation must before it starts.
-    func currentStamp(_ client: GrepvineClient, creating: Bool = false, timeout: Duration? = nil)
-        async throws -> UInt64
-    {
+    func currentStamp(_ client: GrepvineClient) async throws -> UInt64 {
+        guard !isEmpty else { return Self.none }
+        return stamp(in: try await KeyOperations(client, consistency: .quorum).entries(of: keys))
+    }
+
+    /// Returns the stamp for a value that is about to be computed or written, and creates the tags
+    /// that are missing. Its errors are definite, because a new tag changes no value.
+    func stampForWrite(_ client: GrepvineClient, timeout: Duration? = nil) async throws -> UInt64 {
+        guard !isEmpty else { return Self.none }
         var operations = KeyOperations(client, consistency: .quorum)
         operations.timeout = timeout
         let entries = try await operations.entries(of: keys)
         var generations = keys.map { entries[$0]?.version ?? .zero }
-        for (index, key) in keys.enumerated() where creating && entries[key] == nil {
-            let (_, version) = try await operations.execute(
-                AtomicCommand(.createTag), on: key, isIdempotent: true)
-            generations[index] = version
+        for (index, key) in keys.enumerated() where entries[key] == nil {
+            do {
+                generations[index] = try await operations.execute(
+                    AtomicCommand(.createTag), on: key
+                ).version
+            } catch let failure as GrepvineError {
+                throw failure.with(.notApplied)
+            }
         }
-        guard !creating || !generations.contains(.zero) else {
-            throw GrepvineError.unexpectedResponse
-        }
+        guard !generations.contains(.zero) else { throw GrepvineError.unexpectedResponse }
         return Self.stamp(of: generations)
     }
 }
 
 extension StoredEntry {
-    /// Whether no tag has been invalidated since the computation of the value began. A call without
-    /// tags, whose stamp is 0, accepts any value.
+    /// Whether no tag has been invalidated since the computation of the value began.
+    ///
+    /// A reader without tags cannot tell that for a value that has some. It accepts the value as
+    /// other clients do, unless its result could be stored as current (rule C7).
+    @inline(__always)
     func isCurrent(for stamp: UInt64) -> Bool {
-        stamp == 0 || stamp != TagSet.invalidated && self.stamp == stamp
+        guard stamp == TagSet.none else {
+            return stamp != TagSet.invalidated && self.stamp == stamp
+        }
+        return self.stamp == TagSet.none || !KeyOperations.isFenced
     }
 }
 
@@ -69,11 +85,11 @@ extension GrepvineClient {
         return configuration.readConsistency ?? .quorum
     }
 
-    /// Makes `getOrCompute` compute all values with this tag again, including those whose
-    /// computation is running. It takes one request, however many values have the tag.
+    /// Makes all values with this tag missing for the keyspaces whose policy has it, including
+    /// those whose computation is running. It takes one request, however many values have the tag.
     ///
-    /// The old values stay until they are replaced, expire or are evicted, so `get` and grep still
-    /// find them. <doc:CachingPatterns> has the details.
+    /// The old values stay until they are replaced, expire or are evicted, so grep and other clients
+    /// still find them. <doc:CachingPatterns> has the details.
     ///
     /// - Parameters:
     ///   - tag: The name of the tag, which needs the permissions of a key with that name. A tag that
@@ -85,13 +101,7 @@ extension GrepvineClient {
         var operations = KeyOperations(self)
         operations.timeout = timeout
         try await observe(.invalidate) {
-            do {
-                try await operations.execute(
-                    AtomicCommand(.invalidateTag), on: TagKey.named(tag), isIdempotent: true)
-            } catch let error as GrepvineError where error.isRetryable || error.code == .cancelled {
-                // The call fails like a read, although one of its attempts may have been applied.
-                throw error.indefinite
-            }
+            _ = try await operations.execute(AtomicCommand(.invalidateTag), on: TagKey.named(tag))
         }
     }
 }

@@ -141,7 +141,7 @@ extension ClientEventLoop {
         let pendingFanOuts = fanOuts.all.compactMap { fanOut in
             fanOut.endRequest(on: link).map { (fanOut, $0) }
         }
-        let queued = link.queue
+        let queued = link.queue.takeAll()
         let connection = link.connection
         close(link)
         link.failures += 1
@@ -186,7 +186,6 @@ extension ClientEventLoop {
         link.attemptDeadline = .distantFuture
         link.remainingAddresses = []
         link.handshakeFailure = nil
-        link.queue = []
         (link.inFlight, link.polls) = ([:], [])
         link.writes.removeAll()
         link.reads.removeAll()
@@ -453,10 +452,7 @@ extension ClientEventLoop {
         updateMemberLinks()
         // Calls that wait for an unresponsive node may now have an alternative.
         checkLiveness(at: now)
-        for call in exchange(&link.queue, with: []) {
-            call.stage = .unrouted
-            send(call, on: link)
-        }
+        sendQueuedCalls(on: link)
         refreshIfStale(epoch: welcome.epoch, at: link.address)
     }
 
@@ -527,7 +523,7 @@ extension ClientEventLoop {
         for link in active where link.health.isAvoided { rerouteCalls(from: link) }
         guard links.values.contains(where: isDown) else { return }
         for call in waitingCalls where call.failsFast && isClusterDown(for: call) {
-            finish(call, call.isRead ? .clusterDown : GrepvineError.clusterDown.indefinite)
+            finish(call, .clusterDown)
         }
     }
 
@@ -561,7 +557,7 @@ extension ClientEventLoop {
     /// Routes a node's unsent and repeatable calls again, if a better node can take them.
     private func rerouteCalls(from link: NodeLink) {
         let sent = link.inFlight.sorted { $0.key < $1.key }.map(\.value).filter(\.isRepeatable)
-        for call in link.queue + sent.filter({ $0.sendCount < Self.maxSends - 1 })
+        for call in link.queue.all + sent.filter({ $0.sendCount < Self.maxSends - 1 })
         where selectLink(for: call)?.isPreferred == true {
             detach(call)
             backlog.append(call)

@@ -3,7 +3,7 @@ import GrepvineTransport
 import Synchronization
 
 /// The client's event loop: one thread that owns the poller, the connections and the topology.
-/// Calls arrive through a bounded mailbox, and the thread blocks only in the poller.
+/// Calls arrive through a mailbox, and the thread blocks only in the poller.
 final class ClientEventLoop: @unchecked Sendable {
     // Sendable: other threads use only the mailboxes, the wakeup and the `stopping` flag. All other
     // state belongs to the thread that executes `run`.
@@ -89,7 +89,9 @@ final class ClientEventLoop: @unchecked Sendable {
     @safe var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
     @safe var hedgeBudget = HedgeBudget()
-    var topologyWaiters: [PendingCall] = []
+    var topologyWaiters = CallQueue()
+    /// False if no link has queued calls.
+    @safe var mayHaveQueuedCalls = false
 
     init(
         _ configuration: GrepvineClientConfiguration, tls: ClientTLS? = nil,
@@ -102,12 +104,10 @@ final class ClientEventLoop: @unchecked Sendable {
         decoder = FrameDecoder(limit: configuration.maxFrame)
         wakeup = try Wakeup()
         poller = try Poller()
+        // The tasks that wait for calls bound both mailboxes, which each loop iteration drains.
         submissions = Mailbox(
-            capacity: max(1024, 2 * configuration.maxInFlight),
-            maxDeferred: CompletionBatch.maxDeferredCalls, wakeup: wakeup)
-        // Effectively unbounded: a call is cancelled at most once, and each loop iteration drains
-        // the mailbox.
-        cancellations = Mailbox(capacity: 1 << 24, wakeup: wakeup)
+            capacity: .max, maxDeferred: CompletionBatch.maxDeferredCalls, wakeup: wakeup)
+        cancellations = Mailbox(capacity: .max, wakeup: wakeup)
         resolutions = Mailbox(capacity: 4096, wakeup: wakeup)
         try poller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
     }
@@ -157,6 +157,7 @@ final class ClientEventLoop: @unchecked Sendable {
         repeat {
             routeBacklog()
             flushAll()
+            sendQueuedCalls()
         } while !backlog.isEmpty || !dirty.isEmpty
         resumeCompleted()
     }
@@ -188,7 +189,7 @@ final class ClientEventLoop: @unchecked Sendable {
         submissions.drain(into: &backlog)
         // Route submissions first, so that a call is known before its cancellation is handled.
         routeBacklog()
-        for call in cancellations.takeAll() { handleCancellation(call) }
+        for call in cancellations.takeAll() { finish(call, .taskCancelled) }
     }
 
     /// The estimated current cluster time; nil before the first reply.
@@ -204,7 +205,7 @@ final class ClientEventLoop: @unchecked Sendable {
 
     /// The calls that wait for the topology, a connection or a coordinator.
     var waitingCalls: [PendingCall] {
-        topologyWaiters + links.values.flatMap { $0.queue + $0.inFlight.values }
+        topologyWaiters.all + links.values.flatMap { $0.queue.all + $0.inFlight.values }
     }
 
     /// Expires overdue calls and fires link timers. A sweep visits every call, but runs only when
@@ -248,20 +249,17 @@ final class ClientEventLoop: @unchecked Sendable {
         cancellations.close()
         resolutions.close()
         let posted = submissions.takeAll()
-        for call in posted + backlog + topologyWaiters { finish(call, failure) }
+        for call in posted + backlog + topologyWaiters.all { finish(call, failure) }
         for fanOut in fanOuts.all {
             if let call = fanOut.call {
-                finish(call, call.isRead ? failure : failure.indefinite)
+                finish(call, failure)
             } else {
                 reportMissedWrite(fanOut)
             }
         }
         flushAll()
         for link in Array(links.values) {
-            for call in link.queue { finish(call, failure) }
-            for call in link.inFlight.values {
-                finish(call, call.isRead ? failure : failure.indefinite)
-            }
+            for call in link.queue.all + link.inFlight.values { finish(call, failure) }
             close(link)
         }
         // Fail the calls that the last output flush before shutdown left waiting to be rerouted.

@@ -51,8 +51,8 @@ final class NodeLink {
     /// True if output must be flushed at the end of this event loop iteration.
     @safe var isDirty = false
 
-    /// The calls to send as soon as the link is ready.
-    @safe var queue: [PendingCall] = []
+    /// The calls to send as soon as the link is ready and has capacity.
+    @safe var queue = CallQueue()
     @safe var inFlight: [UInt64: PendingCall] = [:]
     /// The requests in `inFlight` that wait for Pub/Sub messages, and are no load.
     @safe var polls: Set<UInt64> = []
@@ -95,7 +95,10 @@ final class NodeLink {
         knownAddresses.insert(knownAddresses.remove(at: index), at: 0)
     }
 
-    var load: Int { queue.count + inFlight.count - polls.count + pendingFanOutCount }
+    /// The number of requests that await a reply and count towards `maxInFlight`.
+    var callsInFlight: Int { inFlight.count - polls.count + pendingFanOutCount }
+
+    var load: Int { queue.count + callsInFlight }
 
     /// Removes and returns a call that has been sent.
     func takeCall(_ id: UInt64) -> PendingCall? {

@@ -24,17 +24,23 @@ extension GrepvineKeyspace {
     /// - Throws: If an error's `isDefinite` is false, the value may have been written. Read the key
     ///   to find out, because a retry would then return nil.
     public func set(
-        _ id: some GrepvineBytesConvertible, _ value: Value,
+        _ id: ID, _ value: Value,
         expiration: GrepvineExpiration = .never, if condition: GrepvineCondition
     ) async throws -> GrepvineWriteReceipt? {
-        let command = try AtomicCommand.set(codec.encode(value), codec.contentType, expiration)
-        return try await client.observe(.set) { try await write(command, key(for: id), condition) }
+        let bytes = try codec.encode(value)
+        return try await client.observe(.set) {
+            let command = try AtomicCommand.set(
+                bytes, codec.contentType, expiration, stamp: try await stampForWrite())
+            return try await write(command, key(for: id), condition)
+        }
     }
 
-    /// Atomically deletes a key if it meets a condition, which is usually a version.
+    /// Atomically deletes a key if it meets a condition.
+    ///
+    ///     let existed = try await sessions.delete(id, if: .present) != nil
     ///
     /// - Returns: The version of the deletion, or nil if the condition did not hold.
-    public func delete(_ id: some GrepvineBytesConvertible, if condition: GrepvineCondition)
+    public func delete(_ id: ID, if condition: GrepvineCondition)
         async throws -> GrepvineWriteReceipt?
     {
         try await client.observe(.delete) {
@@ -56,15 +62,15 @@ extension GrepvineKeyspace {
     ///   - maxAttempts: The maximum number of compare-and-set attempts, at least 1.
     ///   - transform: Receives the current value, or nil if the key does not exist. Returns the new
     ///     value, or nil to delete the key. New bytes keep the content type of the old ones.
-    /// - Returns: The version of the new value or of the deletion.
+    /// - Returns: The new value, or nil if the key was deleted.
     /// - Throws: The error thrown by `transform`, `conflict` if every attempt lost to a concurrent
     ///   write, `wrongType` if the key holds a collection, or `unavailable` if the only copy of the
     ///   value is on a node that cannot be reached.
     @discardableResult
     public func update(
-        _ id: some GrepvineBytesConvertible, expiration: GrepvineExpiration = .keep,
+        _ id: ID, expiration: GrepvineExpiration = .keep,
         maxAttempts: Int = 100, _ transform: (Value?) throws -> Value?
-    ) async throws -> GrepvineWriteReceipt {
+    ) async throws -> Value? {
         guard maxAttempts >= 1 else {
             throw GrepvineError.notApplied(
                 .badRequest, "maxAttempts is \(maxAttempts), the minimum is 1; nothing was sent")
@@ -74,20 +80,23 @@ extension GrepvineKeyspace {
         return try await client.observe(.update) {
             for attempt in 0..<maxAttempts {
                 if attempt > 0 { try await client.backOff(attempt) }
+                let stamp = try await stampForWrite()
                 let entry = try await reader.entry(of: key)
                 if entry?.contentType.isCollection == true {
                     throw GrepvineError.collection(at: key)
                 }
-                let old = try entry.map { try codec.value(of: $0, at: key) }
+                let current = entry?.isCurrent(for: stamp) == true ? entry : nil
+                let old = try current.map { try codec.value(of: $0, at: key) }
                 let new = try await client.within(nil) { try transform(old) }
                 let keepsType = [.bytes, entry?.contentType].contains(codec.contentType)
                 let command = try new.map {
                     try AtomicCommand.set(
-                        codec.encode($0), keepsType ? nil : codec.contentType, expiration)
+                        codec.encode($0), keepsType ? nil : codec.contentType, expiration,
+                        stamp: stamp)
                 }
                 let unchanged = entry.map { GrepvineCondition.version($0.version) } ?? .absent
-                if let receipt = try await write(command ?? AtomicCommand("del"), key, unchanged) {
-                    return receipt
+                if try await write(command ?? AtomicCommand("del"), key, unchanged) != nil {
+                    return new
                 }
             }
             throw GrepvineError.notApplied(
@@ -113,7 +122,7 @@ extension GrepvineKeyspace {
     ///   false, the increment may have been applied, and a retry may apply it twice.
     @discardableResult
     public func increment(
-        _ id: some GrepvineBytesConvertible, by amount: Int64 = 1,
+        _ id: ID, by amount: Int64 = 1,
         expiringAfter ttl: Duration? = nil
     ) async throws -> Int64 {
         var command = AtomicCommand("incrby", "\(amount)")
@@ -145,8 +154,8 @@ extension GrepvineKeyspace {
         let (reply, version) = try await operations.execute(
             AtomicCommand(batching: [command], if: condition.exact), on: key)
         if reply == .null { return nil }
-        return GrepvineWriteReceipt(
-            version: version, existed: try reply.lastOfBatch() != .integer(0))
+        _ = try reply.lastOfBatch()
+        return GrepvineWriteReceipt(version: version)
     }
 }
 
@@ -163,15 +172,16 @@ extension GrepvineCondition {
 
 extension AtomicCommand {
     /// Returns the SET command for a value. A nil type keeps that of the existing string.
-    fileprivate static func set(
-        _ value: [UInt8], _ type: GrepvineContentType?, _ expiration: GrepvineExpiration
+    static func set(
+        _ value: [UInt8], _ type: GrepvineContentType?, _ expiration: GrepvineExpiration,
+        stamp: UInt64
     ) throws(GrepvineError) -> AtomicCommand {
         if let type, ![.bytes, .text, .json].contains(type) {
             throw GrepvineError.notApplied(
                 .badRequest,
                 "the content type is \(type), it must be bytes, text or json; nothing was sent")
         }
-        return AtomicCommand(setting: value, type, expiration)
+        return AtomicCommand(setting: value, type, expiration, stamp: stamp)
     }
 }
 

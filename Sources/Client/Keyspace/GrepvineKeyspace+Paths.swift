@@ -13,13 +13,18 @@ extension GrepvineKeyspace {
     ///   - id: The key without the prefix. Its value must be JSON, with any content type.
     ///   - path: A JSONPath query (RFC 9535), which begins with `$`.
     ///   - type: The type to decode each value as.
-    /// - Returns: The selected values, which may be none, or nil if the key does not exist.
+    /// - Returns: The selected values, which may be none, or nil if the key does not exist or its
+    ///   value has been invalidated.
     /// - Throws: `badRequest` if the path is invalid, `wrongType` if the value is not JSON,
     ///   `tooLarge` if a limit is exceeded, or `badValue` if a selected value cannot be decoded.
     public func get<Part: Decodable>(
-        _ id: some GrepvineBytesConvertible, path: String, as type: Part.Type
+        _ id: ID, path: String, as type: Part.Type
     ) async throws -> [Part]? {
         let key = key(for: id)
+        // The reply to a path has no stamp, so the whole value is read where that matters.
+        if !rules.tags.isEmpty || KeyOperations.isFenced {
+            guard try await operations.currentEntry(of: key, rules.tags) != nil else { return nil }
+        }
         switch try await run("json.get", key, path, as: .get).reply {
         case .null: return nil
         case .bytes(let bytes): return try json.decode(bytes, of: key) as [Part]
@@ -37,7 +42,7 @@ extension GrepvineKeyspace {
     ///   has no parent, or the result violates a schema. `wrongType` if the stored value is not
     ///   JSON, and `tooLarge` if the result exceeds a limit.
     @discardableResult
-    public func set(_ id: some GrepvineBytesConvertible, path: String, to part: some Encodable)
+    public func set(_ id: ID, path: String, to part: some Encodable)
         async throws -> GrepvineWriteReceipt
     {
         try await write("json.set", key(for: id), path, try json.encode(part))
@@ -49,7 +54,7 @@ extension GrepvineKeyspace {
     /// ``set(_:path:to:)``.
     @discardableResult
     public func merge(
-        _ id: some GrepvineBytesConvertible, path: String = "$", with patch: some Encodable
+        _ id: ID, path: String = "$", with patch: some Encodable
     ) async throws -> GrepvineWriteReceipt {
         try await write("json.merge", key(for: id), path, try json.encode(patch))
     }
@@ -58,7 +63,7 @@ extension GrepvineKeyspace {
     ///
     /// - Returns: The number of removed values; 0 if the key or the path does not exist.
     @discardableResult
-    public func delete(_ id: some GrepvineBytesConvertible, path: String) async throws -> Int {
+    public func delete(_ id: ID, path: String) async throws -> Int {
         let reply = try await run("json.del", key(for: id), path, as: .update).reply
         guard case .integer(let count) = reply else {
             throw GrepvineError.unexpectedResponse.indefinite
@@ -73,7 +78,7 @@ extension GrepvineKeyspace {
     ///   the change has been applied, if a sum is not a `Number`.
     @discardableResult
     public func increment<Number: Numeric & Codable>(
-        _ id: some GrepvineBytesConvertible, path: String, by amount: Number
+        _ id: ID, path: String, by amount: Number
     ) async throws -> [Number?] {
         let (key, step) = (key(for: id), try json.encode(amount))
         let (reply, _) = try await run("json.numincrby", key, path, [step], as: .increment)
@@ -106,7 +111,7 @@ extension GrepvineKeyspace {
         }
         let command = AtomicCommand([name.grepvineBytes, path.grepvineBytes] + operands)
         return try await client.observe(operation) {
-            try await operations.execute(command, on: key, isIdempotent: operation == .get)
+            try await operations.execute(command, on: key, isReadOnly: operation == .get)
         }
     }
 }

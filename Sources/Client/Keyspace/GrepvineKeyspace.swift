@@ -1,20 +1,31 @@
 public import GrepvineDistCore
 
-/// The keys that begin with one prefix, and whose values have one type.
+/// The keys that begin with one prefix, and whose IDs and values each have one type.
 ///
 /// The methods take *IDs*, which are keys without the prefix. A key has 1 to 65,535 bytes, and a
 /// value at most the nodes' `max-value-size`. A keyspace stores nothing itself, so it is cheap to
 /// create, and other clients see ordinary keys.
 ///
-///     let users = client.keyspace("users:", of: User.self)
+///     let users = client.keyspace("users:", of: User.self, id: Int.self)
 ///     try await users.set(7, User(name: "Ada"))  // writes the key users:7
 ///     let user = try await users.with(consistency: .one).get(7)
 ///
 /// Every call can throw `CancellationError` or a ``GrepvineError``; <doc:Failures> lists the codes.
-public struct GrepvineKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
+public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspaceProtocol {
     let prefix: [UInt8]
-    let codec: ValueCodec<Value>
+    private(set) var rules: ComputeRules<Value>
     private(set) var operations: KeyOperations
+
+    init(
+        _ client: GrepvineClient, prefix: [UInt8] = [], _ codec: GrepvineCodec<Value>,
+        _ policy: GrepvineComputePolicy = GrepvineComputePolicy()
+    ) {
+        self.prefix = prefix
+        rules = ComputeRules(policy, codec)
+        operations = KeyOperations(client)
+    }
+
+    var codec: GrepvineCodec<Value> { rules.codec }
 
     var client: GrepvineClient { operations.client }
 
@@ -26,11 +37,13 @@ public struct GrepvineKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
     ///     and searches treat every level but `one` as `quorum`.
     ///   - timeout: The time limit for each call, in place of the configuration's.
     ///   - session: The session whose earlier reads and writes each read and search must reflect.
+    ///   - policy: The lifetime and the tags of the values, for example with a tag for one ID.
     public func with(
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil,
-        session: GrepvineSession? = nil
+        session: GrepvineSession? = nil, policy: GrepvineComputePolicy? = nil
     ) -> Self {
         var copy = self
+        if let policy { copy.rules = ComputeRules(policy, codec) }
         copy.operations.consistency = consistency ?? operations.consistency
         copy.operations.timeout = timeout?.clamped ?? operations.timeout
         copy.operations.session = session ?? operations.session
@@ -38,28 +51,27 @@ public struct GrepvineKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
     }
 
     /// Returns the complete key for an ID, for example for a Redis command.
-    public func key(for id: some GrepvineBytesConvertible) -> GrepvineKey {
+    public func key(for id: ID) -> GrepvineKey {
         GrepvineKey(prefix.isEmpty ? id.grepvineBytes : prefix + id.grepvineBytes)
     }
 
     /// Returns the ID of a complete key, such as that of a grep hit or a change. Returns nil if the
-    /// key is outside the keyspace.
-    public func id(of key: GrepvineKey) -> GrepvineKey? {
-        key.bytes.starts(with: prefix) ? droppingPrefix(of: key) : nil
-    }
-
-    func droppingPrefix(of key: GrepvineKey) -> GrepvineKey {
-        prefix.isEmpty ? key : GrepvineKey(Array(key.bytes.dropFirst(prefix.count)))
+    /// key has another prefix, or if no ID has the rest as its bytes, as no `Int` has `007`.
+    public func id(of key: GrepvineKey) -> ID? {
+        guard key.bytes.starts(with: prefix) else { return nil }
+        let bytes = Array(key.bytes.dropFirst(prefix.count))
+        return ID(grepvineBytes: bytes).flatMap { $0.grepvineBytes == bytes ? $0 : nil }
     }
 
     /// Reads a value, like Redis's `GET`.
     ///
-    /// - Returns: The value, or nil if the key does not exist or has expired.
+    /// - Returns: The value, or nil if the key does not exist or has expired, or if one of the
+    ///   policy's tags has been invalidated since the value was stored.
     /// - Throws: `badValue` if the stored value cannot be decoded as `Value`, or `wrongType` if it
     ///   is a collection. Only `[UInt8]` and `Data` can hold a collection, in an internal format.
-    public func get(_ id: some GrepvineBytesConvertible) async throws -> Value? {
+    public func get(_ id: ID) async throws -> Value? {
         let key = key(for: id)
-        guard let entry = try await operations.entry(of: key) else { return nil }
+        guard let entry = try await operations.currentEntry(of: key, rules.tags) else { return nil }
         return try codec.value(of: entry, at: key)
     }
 
@@ -70,14 +82,18 @@ public struct GrepvineKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
     ///   - version: The oldest version to accept, taken from an entry or a receipt for this key. The
     ///     call fails with `stale` if no responding owner has it. A session supplies it by itself.
     public func entry(
-        _ id: some GrepvineBytesConvertible, atLeast version: GrepvineVersion? = nil
+        _ id: ID, atLeast version: GrepvineVersion? = nil
     ) async throws -> GrepvineEntry<Value>? {
         let key = key(for: id)
-        guard let entry = try await operations.entry(of: key, atLeast: version) else { return nil }
+        guard let entry = try await operations.currentEntry(of: key, rules.tags, atLeast: version)
+        else { return nil }
         return GrepvineEntry(try codec.value(of: entry, at: key), entry)
     }
 
     /// Writes a value and replaces any existing one, like Redis's `SET`.
+    ///
+    /// If the policy has tags, the value gets them. The call then needs a majority of the owners at
+    /// every level, and its error has no `version`.
     ///
     /// - Parameters:
     ///   - id: The key without the prefix.
@@ -91,48 +107,71 @@ public struct GrepvineKeyspace<Value: Sendable>: GrepvineKeyspaceProtocol {
     ///   write may have been applied.
     @discardableResult
     public func set(
-        _ id: some GrepvineBytesConvertible, _ value: Value,
+        _ id: ID, _ value: Value,
         expiration: GrepvineExpiration = .never, retrying version: GrepvineVersion? = nil
     ) async throws -> GrepvineWriteReceipt {
-        let (key, bytes) = (key(for: id), try codec.encode(value))
+        let key = key(for: id)
+        let bytes = try codec.encode(value)
+        guard rules.tags.isEmpty else { return try await setTagged(key, bytes, expiration) }
         return try await operations.write(key, as: .set) {
             .set(key, value: bytes, codec.contentType, expiration, $0, retrying: version)
         }
     }
 
-    /// Deletes a key, like Redis's `DEL`.
+    private func setTagged(_ key: GrepvineKey, _ bytes: [UInt8], _ expiration: GrepvineExpiration)
+        async throws -> GrepvineWriteReceipt
+    {
+        try await client.observe(.set) {
+            let command = try AtomicCommand.set(
+                bytes, codec.contentType, expiration, stamp: try await stampForWrite())
+            return GrepvineWriteReceipt(
+                version: try await operations.execute(command, on: key).version)
+        }
+    }
+
+    /// Returns the stamp that makes a value current until one of the policy's tags is invalidated.
+    func stampForWrite() async throws -> UInt64 {
+        try await rules.tags.stampForWrite(client, timeout: operations.timeout)
+    }
+
+    /// Deletes a key, whether it exists or not.
     ///
-    /// At `.quorum` and `.all`, a delete is a Paxos round: `existed` is exact, and an error has no
-    /// `version` to retry under.
+    /// The delete costs as much as a `set`, and does not find out whether the key had a value. For
+    /// that, call ``delete(_:if:)`` with `.present`.
     ///
     /// - Parameters:
     ///   - id: The key without the prefix.
     ///   - version: To retry a delete that may have been applied, the `version` of its error.
-    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Returns: The version of the deletion.
     @discardableResult
-    public func delete(
-        _ id: some GrepvineBytesConvertible, retrying version: GrepvineVersion? = nil
-    ) async throws -> GrepvineWriteReceipt {
+    public func delete(_ id: ID, retrying version: GrepvineVersion? = nil) async throws
+        -> GrepvineWriteReceipt
+    {
         let key = key(for: id)
-        return try await operations.write(key, as: .delete) { .delete(key, $0, retrying: version) }
+        return try await operations.write(key, as: .delete) {
+            .delete(key, $0, retrying: version, reportsExistence: false)
+        }
     }
 
     /// Changes the expiry of a key of any type, like Redis's `PEXPIRE`, `PEXPIREAT` and `PERSIST`.
     ///
     /// The call needs a majority of the owners at every level, and resets the key's age.
     ///
-    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Returns: A receipt, or nil if the key has no value.
     @discardableResult
-    public func setExpiration(
-        of id: some GrepvineBytesConvertible, to expiration: GrepvineExpiration
-    ) async throws -> GrepvineWriteReceipt {
+    public func setExpiration(of id: ID, to expiration: GrepvineExpiration) async throws
+        -> GrepvineWriteReceipt?
+    {
         let key = key(for: id)
-        return try await operations.write(key, as: .setExpiration) { .expire(key, expiration, $0) }
+        let receipt = try await operations.write(key, as: .setExpiration) {
+            .expire(key, expiration, $0)
+        }
+        return receipt.existed ? receipt : nil
     }
 
     /// Returns the time that a key of any type has left on the cluster's clock, like Redis's
     /// `PTTL`. Returns nil if no expiry is pending, because the key has none or does not exist.
-    public func timeToLive(of id: some GrepvineBytesConvertible) async throws -> Duration? {
+    public func timeToLive(of id: ID) async throws -> Duration? {
         guard let (entry, now) = try await operations.timedEntry(of: key(for: id)) else {
             return nil
         }
@@ -147,27 +186,37 @@ extension GrepvineClient {
     ///   - prefix: The bytes that precede each ID, such as `users:`. The default selects all keys.
     ///   - type: The type of the values. A `String` is stored as its text, and `[UInt8]` and `Data`
     ///     as their bytes. Any other type is stored as JSON, by the configuration's `jsonEncoder`.
+    ///   - id: The type of the IDs, such as `Int` or `UUID`. The default is `String`.
+    ///   - policy: The lifetime of computed values, and the tags of all values.
     ///   - contentType: The content type to store with each value, such as `json` for strings that
     ///     are already encoded. The default follows from `type`.
-    public func keyspace<Value: Codable>(
+    public func keyspace<ID, Value: Codable>(
         _ prefix: some GrepvineBytesConvertible = "", of type: Value.Type,
+        id: ID.Type = String.self, policy: GrepvineComputePolicy = GrepvineComputePolicy(),
         contentType: GrepvineContentType? = nil
-    ) -> GrepvineKeyspace<Value> {
-        var codec = ValueCodec<Value>(configuration)
+    ) -> GrepvineKeyspace<ID, Value> {
+        var codec = GrepvineCodec<Value>(configuration)
         codec.contentType = contentType ?? codec.contentType
-        return GrepvineKeyspace(
-            prefix: prefix.grepvineBytes, codec: codec, operations: KeyOperations(self))
+        return GrepvineKeyspace(self, prefix: prefix.grepvineBytes, codec, policy)
     }
 
-    /// All keys, with their values as text.
-    public var strings: GrepvineKeyspace<String> {
-        GrepvineKeyspace(prefix: [], codec: .text, operations: KeyOperations(self))
+    /// Returns a keyspace like ``keyspace(_:of:id:policy:contentType:)``, for values that have a
+    /// format of their own.
+    public func keyspace<ID, Value>(
+        _ prefix: some GrepvineBytesConvertible = "", id: ID.Type = String.self,
+        codec: GrepvineCodec<Value>, policy: GrepvineComputePolicy = GrepvineComputePolicy()
+    ) -> GrepvineKeyspace<ID, Value> {
+        GrepvineKeyspace(self, prefix: prefix.grepvineBytes, codec, policy)
     }
+
+    /// All keys that are UTF-8, with their values as text.
+    public var strings: GrepvineKeyspace<String, String> { GrepvineKeyspace(self, .text) }
+
+    /// All keys that are UTF-8, with their values as bytes.
+    public var bytes: GrepvineKeyspace<String, [UInt8]> { GrepvineKeyspace(self, .bytes) }
 
     /// All keys, with their values as bytes.
-    public var bytes: GrepvineKeyspace<[UInt8]> {
-        GrepvineKeyspace(prefix: [], codec: .bytes, operations: KeyOperations(self))
-    }
+    package var allKeys: GrepvineKeyspace<GrepvineKey, [UInt8]> { GrepvineKeyspace(self, .bytes) }
 }
 
 /// A value with the metadata of its key.

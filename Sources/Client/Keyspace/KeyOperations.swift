@@ -183,14 +183,14 @@ package struct KeyOperations: Sendable {
 
     /// Runs an atomic command, and throws if it replies with an error.
     ///
-    /// - Parameter isIdempotent: Whether the command may be repeated at another node.
+    /// - Parameter isReadOnly: Whether the command changes nothing.
     @discardableResult
-    package func execute(_ command: AtomicCommand, on key: GrepvineKey, isIdempotent: Bool = false)
+    package func execute(_ command: AtomicCommand, on key: GrepvineKey, isReadOnly: Bool = false)
         async throws -> (reply: CommandReply, version: GrepvineVersion)
     {
         let typedCall = try client.makeCall(
             .outcome(of: command, on: key), for: key, timeout: timeout)
-        typedCall.call.isIdempotent = isIdempotent
+        typedCall.call.isReadOnlyCommand = isReadOnly
         let outcome = try await client.perform(typedCall)
         if case .error(let text, let code) = outcome.reply {
             throw GrepvineError(reply: text, code, isDefinite: true)

@@ -45,7 +45,7 @@ extension ClientEventLoop {
     private func applyDefaultLevel(to call: PendingCall) {
         switch call.request {
         case .get(_, nil, _, _): if let level = defaultLevels.read { call.setLevel(level) }
-        case .set(let key, _, _, _, nil, _), .delete(let key, nil, _), .expire(let key, _, nil):
+        case .set(let key, _, _, _, nil, _), .delete(let key, nil, _, _), .expire(let key, _, nil):
             guard let level = defaultLevels.write else { return }
             call.setLevel(nearCache?.writeLevel(of: key, default: level) ?? level)
         default: break
@@ -53,14 +53,10 @@ extension ClientEventLoop {
     }
 
     private func enqueue(_ call: PendingCall, on link: NodeLink) {
-        guard call.isInternal || link.load < configuration.maxInFlight else {
-            return refuse(
-                call, .overloaded,
-                "\(link.load) calls are in flight to \(link.address), the limit is"
-                    + " \(configuration.maxInFlight) (maxInFlight); nothing was sent")
-        }
         wake(at: call.deadline)
-        guard link.state != .ready else { return send(call, on: link) }
+        if link.state == .ready, call.isInternal || link.queue.isEmpty && hasCapacity(link) {
+            return send(call, on: link)
+        }
         // A node that has just rejected the credentials is not worth waiting for. Others are still
         // tried, because this one may not have heard of a new user or token yet.
         if link.state == .idle, now < link.retryAt, let failure = link.lastFailure,
@@ -70,15 +66,39 @@ extension ClientEventLoop {
             call.connectionFailures.append(failure)
             return backlog.append(call)
         }
-        call.stage = .queued(link)
-        link.queue.append(call)
+        if link.state == .ready || link.load >= configuration.maxInFlight {
+            call.hasWaitedForCapacity = true
+        }
+        call.stage = .queued(link, link.queue.append(call))
+        mayHaveQueuedCalls = true
         if link.state == .idle {
             if link.retryAt <= now { connect(link) } else { wake(at: link.retryAt) }
         }
     }
 
+    /// Whether a link is connected, is below `maxInFlight`, and has room for the largest request.
+    private func hasCapacity(_ link: NodeLink) -> Bool {
+        guard link.state == .ready, let connection = link.connection else { return false }
+        return link.callsInFlight < configuration.maxInFlight
+            && connection.output.count + configuration.maxFrame <= connection.outputLimit
+    }
+
+    /// Sends the queued calls for which their links now have capacity.
+    func sendQueuedCalls() {
+        guard mayHaveQueuedCalls else { return }
+        for link in Array(links.values) { sendQueuedCalls(on: link) }
+        mayHaveQueuedCalls = links.values.contains { !$0.queue.isEmpty }
+    }
+
+    func sendQueuedCalls(on link: NodeLink) {
+        while hasCapacity(link), let call = link.queue.popFirst() {
+            call.stage = .unrouted
+            send(call, on: link)
+        }
+    }
+
     /// Appends the call's request frame to the output buffer of a connected link.
-    func send(_ call: PendingCall, on link: NodeLink) {
+    private func send(_ call: PendingCall, on link: NodeLink) {
         guard let connection = link.connection else { return }
         writer.clear()
         let request = wireRequest(of: call, on: link)
@@ -90,6 +110,7 @@ extension ClientEventLoop {
                 "the request is \(size) bytes, the limit is \(configuration.maxFrame) "
                     + "(maxFrame); nothing was sent")
         }
+        // Only an internal call is sent without waiting for room.
         guard connection.output.count + size <= connection.outputLimit else {
             return refuse(
                 call, .overloaded,
@@ -134,12 +155,14 @@ extension ClientEventLoop {
             return finish(call, .init(result: .success(response), connection: link.token))
         }
         call.lastFailure = failure
+        if !failure.isDefinite, call.isRepeatable { call.recordUnresolvedAttempt(on: link.token) }
         switch failure.code {
         // Another node may be ready, or have a correct clock.
-        case .notReady where failure.isDefinite || call.isRead, .clockSkew where failure.isDefinite:
+        case .notReady where failure.isDefinite || call.isRepeatable,
+            .clockSkew where failure.isDefinite:
             call.tried.append(link.address)
             backlog.append(call)
-        case .notOwner where failure.isDefinite || call.isRead:
+        case .notOwner where failure.isDefinite || call.isRepeatable:
             call.tried.append(link.address)
             if isStale(comparedTo: failure.epoch) {
                 awaitTopology(call, first: link.address)
@@ -157,7 +180,7 @@ extension ClientEventLoop {
         }
     }
 
-    /// Handles a sent call whose connection was lost. The call is retried only if it is a read or
+    /// Handles a sent call whose connection was lost. The call is retried only if it is repeatable or
     /// none of its bytes were transmitted (rule W4).
     func handleDisconnect(
         _ call: PendingCall, start: UInt64, on link: NodeLink, _ connection: Connection,
@@ -169,44 +192,34 @@ extension ClientEventLoop {
             .disconnected,
             "the connection to \(link.address) closed before the reply arrived: \(cause.cause)")
         call.lastFailure = failure
+        if wasTransmitted { call.recordUnresolvedAttempt(on: link.token) }
         if case .connection = call.target { return finish(call, failure) }
-        guard call.isRead || !wasTransmitted else { return finish(call, failure.indefinite) }
+        guard call.isRepeatable || !wasTransmitted else { return finish(call, failure) }
         backlog.append(call)
     }
 
     func expire(_ call: PendingCall) {
-        let failure: GrepvineError
+        let timeout = call.timeout.clamped
+        var version: GrepvineVersion?
+        let cause: String
         switch call.stage {
-        case .sent(let link, _, _):
-            failure = GrepvineError(
-                .timedOut, "\(link.address) did not reply within \(call.timeout.clamped)",
-                isDefinite: call.isRead)
-        case .queued(let link):
+        case .sent(let link, _, _): cause = "\(link.address) did not reply within \(timeout)"
+        case .queued(let link, _) where link.state == .ready:
+            cause =
+                "timed out after \(timeout) behind \(link.callsInFlight.counted("call")) in flight"
+                + " to \(link.address), the limit is \(configuration.maxInFlight) (maxInFlight)"
+        case .queued(let link, _):
             let reason = link.lastFailure.map { ": \($0.cause)" } ?? ""
-            failure = GrepvineError.notApplied(
-                .timedOut,
-                "timed out after \(call.timeout.clamped), \(link.address) is not connected\(reason)"
-            )
+            cause = "timed out after \(timeout), \(link.address) is not connected\(reason)"
         case .fannedOut(let fanOut):
-            failure = GrepvineError(
-                .timedOut, "too few owners replied within \(call.timeout.clamped)",
-                isDefinite: call.isRead, version: fanOut.write?.version)
+            cause = "too few owners replied within \(timeout)"
+            version = fanOut.write?.version
         default:
             let reason = call.lastFailure.map { ": \($0.cause)" } ?? ""
             let missing = topology == nil ? ", no topology yet" : ""
-            failure = GrepvineError.notApplied(
-                .timedOut, "timed out after \(call.timeout.clamped)\(missing)\(reason)")
+            cause = "timed out after \(timeout)\(missing)\(reason)"
         }
-        finish(call, call.isRead || failure.isDefinite ? failure : failure.indefinite)
-    }
-
-    /// Fails a call whose task was cancelled. A write that was already sent may have been applied.
-    func handleCancellation(_ call: PendingCall) {
-        switch call.stage {
-        case .sent where !call.isRead, .fannedOut where !call.isRead:
-            finish(call, GrepvineError.taskCancelled.indefinite)
-        default: finish(call, GrepvineError.taskCancelled)
-        }
+        finish(call, GrepvineError(.timedOut, cause, isDefinite: true, version: version))
     }
 
     /// Fails a call that has not been sent.
@@ -214,13 +227,15 @@ extension ClientEventLoop {
         finish(call, GrepvineError.notApplied(code, message))
     }
 
+    /// Fails a call. The failure becomes indefinite if any attempt may have been applied (rule W4).
     func finish(_ call: PendingCall, _ failure: GrepvineError) {
         var failure = failure
         // Routing is the client's task, so the caller only learns that no node served the key.
         if failure.code == .notOwner, case .owner = call.target { failure.code = .unavailable }
-        // If the client already sent this write directly to the replicas, one may have stored it,
-        // so the failure must say that the outcome is unknown.
-        if failure.isDefinite, call.timestampFloor != nil { failure = failure.indefinite }
+        if failure.isDefinite, call.mayHaveBeenApplied { failure = failure.indefinite }
+        if failure.code == .timedOut, call.hasWaitedForCapacity {
+            failure.isDueToClientLimit = !isClusterDown(for: call)
+        }
         finish(call, .init(result: .failure(failure)))
     }
 
@@ -240,9 +255,10 @@ extension ClientEventLoop {
         switch call.stage {
         case .unrouted, .done: return
         case .fannedOut(let fanOut): retire(fanOut)
-        case .awaitingTopology: topologyWaiters.removeAll { $0 === call }
-        case .queued(let link): link.queue.removeAll { $0 === call }
+        case .awaitingTopology(let ticket): topologyWaiters.remove(ticket)
+        case .queued(let link, let ticket): link.queue.remove(ticket)
         case .sent(let link, let id, _):
+            call.recordUnresolvedAttempt(on: link.token)
             if link.takeCall(id) != nil, call.opensGrep || call.opensFeed {
                 link.abandonedOpens.insert(id)
             }
@@ -426,7 +442,7 @@ extension ClientEventLoop {
 extension Request {
     var consistency: GrepvineConsistency? {
         switch self {
-        case .get(_, let level, _, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),
+        case .get(_, let level, _, _), .set(_, _, _, _, let level, _), .delete(_, let level, _, _),
             .expire(_, _, let level):
             level
         default: nil
@@ -451,15 +467,8 @@ extension ClientEventLoop {
     /// Suspends a call until the topology has been refreshed. The call fails if there is still no
     /// topology afterwards.
     private func awaitTopology(_ call: PendingCall, first: GrepvineAddress? = nil) {
-        guard topologyWaiters.count < configuration.maxInFlight else {
-            return refuse(
-                call, .overloaded,
-                "\(topologyWaiters.count) calls are waiting for the topology, the limit is"
-                    + " \(configuration.maxInFlight) (maxInFlight); nothing was sent")
-        }
         wake(at: call.deadline)
-        call.stage = .awaitingTopology
-        topologyWaiters.append(call)
+        call.stage = .awaitingTopology(topologyWaiters.append(call))
         startRefresh(first: first)
     }
 
@@ -496,7 +505,7 @@ extension ClientEventLoop {
     private func handleRefreshResult(_ result: Result<Response, GrepvineError>) {
         refreshCall = nil
         refreshNotBefore = topology == nil ? now : now + Self.refreshInterval
-        let waiting = exchange(&topologyWaiters, with: [])
+        let waiting = topologyWaiters.takeAll()
         for call in waiting { call.stage = .unrouted }
         switch result {
         case .success(.topology(let fetched)):

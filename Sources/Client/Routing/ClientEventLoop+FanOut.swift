@@ -38,6 +38,14 @@ extension ClientEventLoop {
             let record = Record(
                 key: key, version: version, expiry: expiry, contentType: contentType, value: value)
             return startWrite(record, level, call, owners.preferred)
+        case .delete(let key, let level?, nil, reportsExistence: false)
+        where level == .quorum || level == .all:
+            guard clientTimestampsResumeAt <= now, let owners = owners(of: partition) else {
+                return false
+            }
+            // Even an absent key gets a tombstone, which replaces any placeholder (rule C7).
+            let tombstone = Record.tombstone(key, clock.next(at: SystemClock.wall()))
+            return startWrite(tombstone, level, call, owners.preferred)
         default: return false
         }
     }

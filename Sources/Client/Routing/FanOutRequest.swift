@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A get or set that the client coordinates itself by sending it directly to the key's owners.
-/// Accessed only by the dispatcher thread.
+/// A get, set or delete that the client coordinates itself by sending it directly to the key's
+/// owners. Accessed only by the dispatcher thread.
 final class FanOutRequest {
     /// The request ID used on every link. One ID suffices because no owner is contacted twice.
     let id: UInt64

@@ -70,9 +70,9 @@ import Synchronization
     /// Whether the call fails at once during an outage, because its caller has a fallback. It
     /// is set before submission.
     @safe var failsFast = false
-    /// Whether the call is a command that may be repeated like a read. A client has no command
-    /// table, so the caller sets this before submission.
-    @safe var isIdempotent = false
+    /// Whether the call is a command that changes nothing. A client has no command table, so the
+    /// caller sets this before submission.
+    @safe var isReadOnlyCommand = false
 
     // Accessed only by the dispatcher thread.
     @safe var stage = Stage.unrouted
@@ -86,20 +86,23 @@ import Synchronization
     var timestampFloor: HybridTimestamp?
     /// The number of times the request has been written to a connection.
     @safe var sendCount = 0
+    /// Whether the call has waited for the client's own limits.
+    @safe var hasWaitedForCapacity = false
 
     private final class FailedAttempts {
         var tried: [GrepvineAddress] = []
         var connectionFailures: [GrepvineError] = []
         var lastFailure: GrepvineError?
+        var unresolvedConnections: [UInt64] = []
     }
 
     /// The stage that a call has reached in the dispatcher.
     enum Stage {
         case unrouted
         /// The call is waiting for a topology refresh.
-        case awaitingTopology
-        /// The call is waiting for the link to connect.
-        case queued(NodeLink)
+        case awaitingTopology(CallQueue.Ticket)
+        /// The call is waiting for the link to connect, or to have capacity.
+        case queued(NodeLink, CallQueue.Ticket)
         /// The call is waiting for a reply. `start` is the offset of its frame in the connection's
         /// output stream.
         case sent(NodeLink, id: UInt64, start: UInt64)
@@ -183,34 +186,58 @@ extension PendingCall {
         return existing
     }
 
-    var isRead: Bool { isIdempotent || request.isRead }
+    /// Whether the call changes nothing, so that its failure is always definite.
+    var isReadOnly: Bool { isReadOnlyCommand || request.isReadOnly }
 
-    /// Whether the call may be applied twice. Leases and placeholders make compute steps safe.
-    var isRepeatable: Bool {
-        guard !isRead, case .atomic(_, let command) = request else { return isRead }
-        return !command.isLock && ComputeCommand(command.arguments) != nil
+    /// Whether the call may be sent again although it may have been applied.
+    var isRepeatable: Bool { isReadOnlyCommand || request.isRepeatable }
+
+    /// The connections that have an attempt of this write which may still take effect, or already
+    /// has. The caller may read them once the call is complete.
+    var unresolvedConnections: [UInt64] { attempts?.unresolvedConnections ?? [] }
+
+    /// Whether an attempt of this write is in flight, or has ended with an unknown outcome.
+    var mayHaveBeenApplied: Bool {
+        switch stage {
+        case .sent, .fannedOut: !isReadOnly
+        default: timestampFloor != nil || !unresolvedConnections.isEmpty
+        }
     }
 
-    /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on
-    /// other requests, or on a `set` that is already a retry.
+    /// Records that the outcome of the attempt on a connection is unknown (rule W4).
+    func recordUnresolvedAttempt(on connection: UInt64) {
+        if !isReadOnly { failedAttempts().unresolvedConnections.append(connection) }
+    }
+
+    /// Turns a set or a delete into an idempotent retry of the attempt with this version. Has no
+    /// effect on other requests, or on one that is already a retry.
     func pinVersion(_ version: GrepvineVersion) {
-        guard
-            case .set(let key, let value, let type, let expiration, let level, nil) = request
-        else { return }
-        request = .set(key, value: value, type, expiration, level, retrying: version)
-        isAutomaticRetry = true
+        switch request {
+        case .set(_, _, _, _, _, nil), .delete(_, _, nil, _):
+            setVersion(version)
+            isAutomaticRetry = true
+        default: break
+        }
     }
 
     /// Stops a retried write from reusing the version of an earlier attempt, once that attempt is
     /// known to have had no effect. Returns true if the call is a new write again.
     func unpinVersion() -> Bool {
-        guard isAutomaticRetry,
-            case .set(let key, let value, let type, let expiration, let level, _) = request
-        else { return false }
-        request = .set(key, value: value, type, expiration, level, retrying: nil)
+        guard isAutomaticRetry else { return false }
+        setVersion(nil)
         isAutomaticRetry = false
         timestampFloor = nil
         return true
+    }
+
+    private func setVersion(_ version: GrepvineVersion?) {
+        switch request {
+        case .set(let key, let value, let type, let expiration, let level, _):
+            request = .set(key, value: value, type, expiration, level, retrying: version)
+        case .delete(let key, let level, _, let reportsExistence):
+            request = .delete(key, level, retrying: version, reportsExistence: reportsExistence)
+        default: preconditionFailure("only a set or a delete can reuse a version")
+        }
     }
 
     func setLevel(_ level: GrepvineConsistency) {
@@ -219,7 +246,8 @@ extension PendingCall {
             request = .get(key, level, atLeast: atLeast, mode: mode)
         case .set(let key, let value, let type, let expiration, _, let version):
             request = .set(key, value: value, type, expiration, level, retrying: version)
-        case .delete(let key, _, let version): request = .delete(key, level, retrying: version)
+        case .delete(let key, _, let version, let reportsExistence):
+            request = .delete(key, level, retrying: version, reportsExistence: reportsExistence)
         case .expire(let key, let expiration, _): request = .expire(key, expiration, level)
         default: break
         }

@@ -27,13 +27,13 @@ package struct RequestChannel: Sendable {
     /// Closes the open stream, without waiting for the node.
     package mutating func close() {
         guard let (cancel, connection) = stream.take() else { return }
-        client.closeStream(with: cancel, on: connection)
+        client.sendAndForget(cancel, on: connection)
     }
 
     private func route(_ request: Request) -> (PendingCall.Target, timeout: Duration?) {
         let streamTimeout = client.configuration.grepTimeout
         switch request {
-        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _, _),
             .atomic(let key, _), .prefixRule(let key):
             return (.owner(Partition(of: key)), nil)
         case .grepNext, .grepCancel, .changesNext, .changesCancel:

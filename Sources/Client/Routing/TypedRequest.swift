@@ -46,7 +46,7 @@ struct TypedCall<Output: Sendable>: Sendable {
 
 extension GrepvineError {
     fileprivate static func unexpectedResponse(to request: Request) -> GrepvineError {
-        request.isRead ? unexpectedResponse : unexpectedResponse.indefinite
+        request.isReadOnly ? unexpectedResponse : unexpectedResponse.indefinite
     }
 
     static let unexpectedResponse = GrepvineError.notApplied(
@@ -88,6 +88,21 @@ extension TypedRequest<GrepvineWriteReceipt> {
     @inline(__always)
     static func receipt(for request: Request) -> Self {
         Self(request) { if case .written(let receipt) = $0 { receipt } else { nil } }
+    }
+}
+
+extension TypedRequest<Result<GrepvineWriteReceipt, GrepvineError>> {
+    /// Wraps a plain write, or the atomic `SET` of a value with tags, whose reply may be an error.
+    static func writeOutcome(of request: Request) -> Self {
+        Self(request) {
+            switch $0 {
+            case .written(let receipt): .success(receipt)
+            case .atomic(.ok, let version): .success(GrepvineWriteReceipt(version: version))
+            case .atomic(.error(let text, let code), _):
+                .failure(GrepvineError(reply: text, code, isDefinite: true))
+            default: nil
+            }
+        }
     }
 }
 

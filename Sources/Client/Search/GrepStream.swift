@@ -1,4 +1,5 @@
 public import GrepvineDistCore
+import GrepvineTransport
 
 /// An element of a `GrepStream`: a matching document, or the final summary.
 @nonexhaustive public enum GrepEvent: Hashable, Sendable {
@@ -53,6 +54,7 @@ public struct GrepStream: AsyncSequence, Sendable {
     /// Counts the hits at their owners instead of fetching them. The query's `limit` applies to the
     /// groups. An incomplete count throws as `hits` does, with `tooLarge` for too many groups.
     public func counts(by grouping: GrepGrouping) async throws -> [GrepCount] {
+        defer { keepCallerIsolation() }
         var stream = self
         stream.query.grouping = grouping
         var events = stream.makeAsyncIterator()
@@ -165,6 +167,6 @@ private final class GrepExecution: AsyncIteratorProtocol {
         if case .fetching(let call) = state { client.cancel(call) }
         state = .ended
         guard let (number, connection) = stream.take() else { return }
-        client.closeStream(with: .grepCancel(stream: number), on: connection, timeout: timeout)
+        client.sendAndForget(.grepCancel(stream: number), on: connection, timeout: timeout)
     }
 }

@@ -33,7 +33,8 @@ extension GrepvineKeyspace {
     ///
     /// The IDs are fetched in pages as iteration needs them, so the listing is not a snapshot. It
     /// has each ID at most once, and only those that the client's user may read. Unless the level is
-    /// `one`, it reflects all writes that a quorum had acknowledged before it began.
+    /// `one`, it reflects all writes that a quorum had acknowledged before it began. A key for which
+    /// ``id(of:)`` returns nil is not in the keyspace, and is not listed.
     ///
     ///     for try await id in users.ids() { print(id) }
     ///
@@ -41,7 +42,7 @@ extension GrepvineKeyspace {
     /// - Returns: The IDs. If a partition cannot be listed, iteration throws an error such as
     ///   `unavailable` or `timedOut` instead of omitting its keys.
     public func ids(prefix: some GrepvineBytesConvertible = "")
-        -> some AsyncSequence<GrepvineKey, any Error> & Sendable
+        -> some AsyncSequence<ID, any Error> & Sendable
     {
         KeyStream(self, listing(prefix))
     }
@@ -55,7 +56,7 @@ extension GrepvineKeyspace {
     /// - Returns: The values in the query's order. Iteration throws the error of a search or a
     ///   read, also if a partition cannot be searched.
     public func values(matching query: GrepQuery)
-        -> some AsyncSequence<(id: GrepvineKey, value: Value), any Error> & Sendable
+        -> some AsyncSequence<(id: ID, value: Value), any Error> & Sendable
     {
         ValueStream(self, confined(query))
     }
@@ -68,8 +69,8 @@ extension GrepvineKeyspace {
     /// - Parameter query: The search, without limits, a cursor or an empty alternative. An empty
     ///   pattern needs another condition in the query, such as a key prefix or a JSON path.
     /// - Returns: The number of deleted keys.
-    /// - Throws: `badRequest` for an unsuitable query. Any other error is not definite: some keys
-    ///   may have been deleted, and `badValue` means that the search could not read some values.
+    /// - Throws: `badRequest` for an unsuitable query. If an error's `isDefinite` is false, some
+    ///   keys may have been deleted, and `badValue` means that the search could not read some values.
     @discardableResult
     public func delete(matching query: GrepQuery) async throws -> Int {
         // The nodes would take the keyspace's prefix for a condition.
@@ -105,7 +106,12 @@ extension GrepvineKeyspace {
             var count = 0
             do {
                 while !pager.isFinished {
-                    let result = try await delete(try await pager.next(lister).map(droppingPrefix))
+                    let keys = try await pager.next(lister)
+                    var result = GrepvineBatchResult<GrepvineKey>()
+                    for (key, outcome) in try await operations.delete(keys, reportsExistence: true)
+                    {
+                        result.record(outcome, for: key)
+                    }
                     count += result.receipts.values.count(where: \.existed)
                     try result.throwIfFailed()
                     try pager.gaps.throwIfIncomplete()
@@ -125,7 +131,7 @@ extension GrepvineKeyspace {
     }
 
     private func listing(_ prefix: some GrepvineBytesConvertible) -> GrepQuery {
-        var query = GrepQuery.listingKeys(withPrefix: key(for: prefix).bytes)
+        var query = GrepQuery.listingKeys(withPrefix: self.prefix + prefix.grepvineBytes)
         query.consistency = .quorum
         return query
     }
@@ -150,32 +156,40 @@ extension GrepvineClient {
         // With an ID of its own, the client can repeat the request after a lost reply.
         let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
         return try await observe(.deleteMatching) {
-            var job: Job
+            defer { keepCallerIsolation() }
+            let job: Job
             do {
-                job = try await self.job(.create(.grep(GrepJob(query, .delete)), id: id)).job
-                var repliedAt = SystemClock.instant()
-                while !job.isFinished {
-                    try await Task.sleep(for: .milliseconds(100))
-                    do throws(GrepvineError) {
-                        job = try await self.job(.show(id)).job
-                        repliedAt = SystemClock.instant()
-                    } catch {
-                        let silence = SystemClock.instant() - repliedAt
-                        if error.isRetryable, silence < configuration.grepTimeout { continue }
-                        throw GrepvineError(error.code, cause: error.cause, outcome: .partial)
-                    }
-                }
+                let created = try await self.job(.create(.grep(GrepJob(query, .delete)), id: id))
+                job = try await waitUntilFinished(created.job)
             } catch  where Task.isCancelled {
                 _ = try? await Task { try await jobs(.cancel(id)) }.value
                 throw CancellationError()
-            } catch let failure as GrepvineError
-                where failure.code == .timedOut || failure.code == .disconnected
-            {
-                throw GrepvineError(failure.code, cause: failure.cause, outcome: .partial)
+            } catch let failure as GrepvineError where !failure.isDefinite {
+                throw failure.with(.partial)
             }
             if let failure = job.shortfall { throw failure }
             return job.counts.applied
         }
+    }
+
+    /// Polls a job. Its errors are never definite, because the job goes on.
+    private func waitUntilFinished(_ job: Job) async throws -> Job {
+        defer { keepCallerIsolation() }
+        var job = job
+        var repliedAt = SystemClock.instant()
+        while !job.isFinished {
+            try await Task.sleep(for: .milliseconds(100))
+            do throws(GrepvineError) {
+                job = try await self.job(.show(job.id)).job
+                repliedAt = SystemClock.instant()
+            } catch {
+                let silence = SystemClock.instant() - repliedAt
+                guard error.isRetryable, silence < configuration.grepTimeout else {
+                    throw error.indefinite
+                }
+            }
+        }
+        return job
     }
 }
 

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineTransport
 
 /// A listing of the cluster's keys in order, fetched one page at a time. A page is received in full
 /// before it is used, so a slow consumer cannot make the search time out.
@@ -20,6 +21,7 @@ package struct KeyPager: Sendable {
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
     /// meanwhile.
     package mutating func next(_ operations: KeyOperations) async throws -> [GrepvineKey] {
+        defer { keepCallerIsolation() }
         var keys: [GrepvineKey] = []
         isFinished = true
         for try await event in operations.grep(query) {

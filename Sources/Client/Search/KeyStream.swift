@@ -1,13 +1,13 @@
 import GrepvineDistCore
 
 /// The IDs of the keys that a query finds. The query's output must be keys.
-struct KeyStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable {
-    private let keyspace: GrepvineKeyspace<Value>
+struct KeyStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    private let keyspace: GrepvineKeyspace<ID, Value>
     /// The remaining pages; nil after the last one or an error.
     private var pager: KeyPager?
-    private var page: ArraySlice<GrepvineKey> = []
+    private var page: ArraySlice<ID> = []
 
-    init(_ keyspace: GrepvineKeyspace<Value>, _ query: GrepQuery) {
+    init(_ keyspace: GrepvineKeyspace<ID, Value>, _ query: GrepQuery) {
         var query = query
         query.maxReplyBytes = 16 << 20
         (self.keyspace, pager) = (keyspace, KeyPager(query))
@@ -15,19 +15,19 @@ struct KeyStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendabl
 
     func makeAsyncIterator() -> Self { self }
 
-    mutating func next(isolation actor: isolated (any Actor)?) async throws -> GrepvineKey? {
+    mutating func next(isolation actor: isolated (any Actor)?) async throws -> ID? {
         do {
             while page.isEmpty {
                 guard var pager, !pager.isFinished else { return nil }
                 page = try await keyspace.client.observe(.keys) { [keyspace] in
                     let keys = try await pager.next(keyspace.operations)
                     try pager.gaps.throwIfIncomplete()
-                    return keys[...]
+                    return keys.compactMap(keyspace.id(of:))[...]
                 }
                 self.pager = pager
             }
             try Task.checkCancellation()
-            return keyspace.droppingPrefix(of: page.removeFirst())
+            return page.removeFirst()
         } catch {
             (pager, page) = (nil, [])
             throw error
@@ -36,15 +36,16 @@ struct KeyStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendabl
 }
 
 /// The IDs and values that match a query.
-struct ValueStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable {
-    private let keyspace: GrepvineKeyspace<Value>
-    private var ids: KeyStream<Value>
+struct ValueStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Sendable
+{
+    private let keyspace: GrepvineKeyspace<ID, Value>
+    private var ids: KeyStream<ID, Value>
     private var remaining: Int
-    private var page: ArraySlice<(GrepvineKey, StoredEntry)> = []
+    private var page: ArraySlice<(id: ID, key: GrepvineKey, entry: StoredEntry)> = []
 
     private static var pageSize: Int { 128 }
 
-    init(_ keyspace: GrepvineKeyspace<Value>, _ query: GrepQuery) {
+    init(_ keyspace: GrepvineKeyspace<ID, Value>, _ query: GrepQuery) {
         var search = query
         if search.output != .keysWithoutMatch { search.output = .keys }
         (self.keyspace, ids) = (keyspace, KeyStream(keyspace, search))
@@ -55,23 +56,24 @@ struct ValueStream<Value: Sendable>: AsyncSequence, AsyncIteratorProtocol, Senda
     func makeAsyncIterator() -> Self { self }
 
     mutating func next(isolation actor: isolated (any Actor)?) async throws
-        -> (id: GrepvineKey, value: Value)?
+        -> (id: ID, value: Value)?
     {
         do {
             while page.isEmpty {
-                var keys: [GrepvineKey] = []
+                var keys: [(id: ID, key: GrepvineKey)] = []
                 while keys.count < Swift.min(Self.pageSize, remaining),
                     let id = try await ids.next(isolation: actor)
                 {
-                    keys.append(keyspace.key(for: id))
+                    keys.append((id, keyspace.key(for: id)))
                 }
                 guard !keys.isEmpty else { return nil }
-                let entries = try await keyspace.operations.entries(of: keys)
-                page = keys.compactMap { key in entries[key].map { (key, $0) } }[...]
+                let entries = try await keyspace.operations.currentEntries(
+                    of: keys.map(\.key), keyspace.rules.tags)
+                page = keys.compactMap { id, key in entries[key].map { (id, key, $0) } }[...]
                 remaining -= page.count
             }
-            let (key, entry) = page.removeFirst()
-            return (keyspace.droppingPrefix(of: key), try keyspace.codec.value(of: entry, at: key))
+            let (id, key, entry) = page.removeFirst()
+            return (id, try keyspace.codec.value(of: entry, at: key))
         } catch {
             (remaining, page) = (0, [])
             throw error

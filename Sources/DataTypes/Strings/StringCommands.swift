@@ -172,13 +172,15 @@ extension AtomicCommand {
 
     /// Implements `SET key VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | (EX | PX | EXAT | PXAT)
     /// TIME]`. The Swift client's `update` adds `KEEPTYPE`, which keeps a string's content type,
-    /// and a conditional PUT over HTTP adds `CONTENTTYPE TAG`, which sets it.
+    /// and a conditional PUT over HTTP adds `CONTENTTYPE TAG`, which sets it. A keyspace with tags
+    /// adds `STAMP NUMBER`, the record's stamp.
     private static let set: Handler = { (value, arguments, context) throws(CommandFailure) in
         var new = StoredValue(try arguments.copy(1))
         var condition: String?
         var expected: ArraySlice<UInt8>?
         var expiry: (option: String, position: Int?)?
         var returnsOld = false
+        var stamp: UInt64 = 0
         var reader = OptionReader(arguments, from: 2)
         while let option = try reader.next() {
             switch option {
@@ -193,6 +195,9 @@ extension AtomicCommand {
                 let type = GrepvineContentType(rawValue: tag)
                 guard [.bytes, .text, .json].contains(type) else { throw .syntax }
                 new = StoredValue(new.bytes, type, expiry: new.expiry)
+            case "STAMP":
+                guard !reader.isAtEnd else { throw .syntax }
+                stamp = UInt64(bitPattern: try reader.integer())
             case "NX", "XX", "IFEQ":
                 guard condition == nil || condition == option && option != "IFEQ" else {
                     throw .syntax
@@ -215,6 +220,7 @@ extension AtomicCommand {
         } else if expiry != nil {
             new.expiry = value?.expiry
         }
+        new.stamp = stamp
         let isConditionMet =
             switch condition {
             case "NX": value == nil

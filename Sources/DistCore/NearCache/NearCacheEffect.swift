@@ -10,8 +10,8 @@ package enum NearCacheEffect: Hashable, Sendable {
     package init?(_ request: Request) {
         switch request {
         case .get(let key, _, _, _), .trackedGet(let key, _, _): self = .reads(key)
-        case _ where request.isRead: return nil
-        case .set(let key, _, _, _, _, _), .delete(let key, _, _), .expire(let key, _, _),
+        case _ where request.isReadOnly: return nil
+        case .set(let key, _, _, _, _, _), .delete(let key, _, _, _), .expire(let key, _, _),
             .atomic(let key, _):
             self = .writes(key)
         case .keyring, .topologyChange, .access: return nil

@@ -141,12 +141,14 @@ extension AtomicCommand {
 
     /// Creates a SET command. If the type is nil or SET cannot name it, the old string's is kept.
     package init(
-        setting value: [UInt8], _ type: GrepvineContentType?, _ expiration: GrepvineExpiration
+        setting value: [UInt8], _ type: GrepvineContentType?, _ expiration: GrepvineExpiration,
+        stamp: UInt64 = 0
     ) {
         var options = ["KEEPTYPE"]
         if let type, [GrepvineContentType.bytes, .text, .json].contains(type) {
             options = ["CONTENTTYPE", "\(type.rawValue)"]
         }
+        if stamp != 0 { options += ["STAMP", "\(Int64(bitPattern: stamp))"] }
         // SET rejects times that are not positive, whereas a plain write stores an expired value.
         switch expiration {
         case .never: break

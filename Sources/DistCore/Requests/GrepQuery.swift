@@ -186,6 +186,11 @@ public struct GrepQuery: Hashable, Sendable {
     }
 }
 
+extension GrepQuery: ExpressibleByStringLiteral {
+    /// Creates a query for a regular expression, with default options.
+    public init(stringLiteral pattern: String) { self.init(pattern) }
+}
+
 extension GrepQuery {
     /// The elements of an encoded query, in order. Jobs store this encoding, so add new ones at the
     /// end.

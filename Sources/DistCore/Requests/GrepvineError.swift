@@ -67,6 +67,9 @@ public struct GrepvineError: Error, Hashable, Sendable {
     public var message: String
     /// True if the request was not applied and never will be. If false, it may have been applied.
     public let isDefinite: Bool
+    /// Whether a call timed out after it had waited for its client's own limits, so that the error
+    /// says nothing about the cluster. It is not encoded.
+    package var isDueToClientLimit = false
     /// The version of a write that may have been applied. A retry with this version is idempotent.
     /// Nil if the node that assigned the version did not reply.
     public var version: GrepvineVersion?
@@ -158,7 +161,10 @@ extension GrepvineError {
     /// Returns a failure with the same cause and another outcome, for a caller that knows more
     /// about the request.
     package func with(_ outcome: Outcome) -> GrepvineError {
-        GrepvineError(code, cause: cause, outcome: outcome, version: version, epoch: epoch)
+        var copy = GrepvineError(
+            code, cause: cause, outcome: outcome, version: version, epoch: epoch)
+        copy.isDueToClientLimit = isDueToClientLimit
+        return copy
     }
 
     /// A copy of this failure for a request that may have been applied, for example by an earlier

@@ -10,7 +10,11 @@ package enum Request: Hashable, Sendable {
     case set(
         GrepvineKey, value: [UInt8], GrepvineContentType, GrepvineExpiration, GrepvineConsistency?,
         retrying: GrepvineVersion? = nil)
-    case delete(GrepvineKey, GrepvineConsistency?, retrying: GrepvineVersion? = nil)
+    /// Deletes a key. With `reportsExistence`, the receipt says whether the key had a value, which
+    /// takes a Paxos round at QUORUM and ALL. Without it, the delete is a plain write (rule W7).
+    case delete(
+        GrepvineKey, GrepvineConsistency?, retrying: GrepvineVersion? = nil,
+        reportsExistence: Bool = true)
     /// Changes a key's expiry time without changing its value.
     case expire(GrepvineKey, GrepvineExpiration, GrepvineConsistency?)
     /// Runs an atomic read-modify-write command on one key (rule C1).
@@ -88,13 +92,12 @@ package enum Request: Hashable, Sendable {
         }
     }
 
-    /// Whether the request is safe to retry after a lost response. The requests that name a stream
-    /// are valid only on the connection that opened it.
-    package var isRead: Bool {
+    /// Whether the request changes no key, job or setting, so that its failure is always definite.
+    package var isReadOnly: Bool {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange, .ingest, .commands:
             false
-        case .job(let request): request.isRepeatable
+        case .job(let request): request.isReadOnly
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command):
@@ -104,6 +107,16 @@ package enum Request: Hashable, Sendable {
             .invalidations, .changes, .changesNext, .changesCancel, .statistics, .prefixRule,
             .subscription:
             true
+        }
+    }
+
+    /// Whether the request may be sent again although it may have been applied. The requests that
+    /// name a stream are valid only on the connection that opened it.
+    package var isRepeatable: Bool {
+        switch self {
+        case .job(let request): request.isRepeatable
+        case .atomic(_, let command) where command.isCompute: true
+        default: isReadOnly
         }
     }
 }
@@ -246,9 +259,9 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
     package var acks: Int
     /// The total number of replicas of the key.
     package var owners: Int
-    /// Whether the key had a value before a delete or an expiry change, as Redis's DEL and EXPIRE
-    /// report. Always true for a set.
-    public var existed: Bool
+    /// Whether the key had a value before an expiry change, or before a delete that reports it.
+    /// True for any other write.
+    package var existed: Bool
 
     package init(version: GrepvineVersion, acks: Int, owners: Int, existed: Bool = true) {
         self.version = version
@@ -258,8 +271,8 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
     }
 
     /// Creates a receipt, for example in a fake. Nil stands for a version below that of any write.
-    public init(version: GrepvineVersion? = nil, existed: Bool = true) {
-        self.init(version: version ?? .zero, acks: 0, owners: 0, existed: existed)
+    public init(version: GrepvineVersion? = nil) {
+        self.init(version: version ?? .zero, acks: 0, owners: 0)
     }
 }
 

@@ -120,11 +120,13 @@ extension Node {
             }
             write(
                 .set(value[...], contentType), expiration, to: key, level, retrying, id, until: end)
-        case .delete(let key, let level, let retrying):
+        case .delete(let key, let level, let retrying, let reportsExistence):
             guard validate(key, id), context.requireClusterTime(id),
                 context.validate(retrying, keepingExpiry: false, id)
             else { return }
-            write(.delete, .never, to: key, level, retrying, id, after: written, until: end)
+            write(
+                .delete, .never, to: key, level, retrying, id, reportsExistence: reportsExistence,
+                after: written, until: end)
         case .expire(let key, let expiration, let level):
             guard validate(key, id), context.requireClusterTime(id) else { return }
             write(.expire, expiration, to: key, level, nil, id, until: end)
@@ -216,15 +218,16 @@ extension Node {
     private func write(
         _ change: Mutation.Change, _ expiration: GrepvineExpiration, to key: GrepvineKey,
         _ level: GrepvineConsistency?,
-        _ retrying: GrepvineVersion?, _ id: RequestID, after written: GrepvineVersion = .zero,
-        until end: Instant
+        _ retrying: GrepvineVersion?, _ id: RequestID, reportsExistence: Bool = false,
+        after written: GrepvineVersion = .zero, until end: Instant
     ) {
         let level = level ?? context.configuration.writeConsistency
         let mutation = Mutation(change, expiration, level: level)
-        let client = ClientWrite(id, key, level, retrying: retrying, until: end)
-        if retrying == nil, context.needsRound(mutation, on: key) {
+        var client = ClientWrite(id, key, level, retrying: retrying, until: end)
+        client.reportsExistence = reportsExistence
+        if retrying == nil, context.needsRound(mutation, for: client) {
             atomicCommands.execute(QueuedCommand(mutation, for: client), on: key, context, replica)
-        } else if change == .delete {
+        } else if reportsExistence {
             reads.read(
                 key, level: level, atLeast: written, projection: .header, purpose: .delete(client),
                 deadline: end,
@@ -294,7 +297,7 @@ extension Node {
         case .atomic(_, let command) where command.isCollectionRead:
             CollectionPageRequest.maxPageSize
         case .atomic(let key, _): key.bytes.withUnsafeBytes { expectedBytes($0) }
-        case .get(let key, _, _, _), .delete(let key, _, _), .expire(let key, _, _),
+        case .get(let key, _, _, _), .delete(let key, _, _, _), .expire(let key, _, _),
             .trackedGet(let key, _, _):
             key.bytes.withUnsafeBytes { expectedBytes($0) }
         default: nil

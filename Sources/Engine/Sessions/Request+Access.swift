@@ -20,7 +20,7 @@ extension Request {
         // A batch names only keys that the connection has read.
         case .invalidations: Operation(.get)
         case .set(let key, _, _, _, _, _): Operation(.set, key, .write)
-        case .delete(let key, _, _): Operation(.delete, key, .write)
+        case .delete(let key, _, _, _): Operation(.delete, key, .write)
         case .expire(let key, _, _): Operation(.expire, key, .write)
         case .atomic(let key, let command): command.operation(on: key)
         // The node checks the key of each document against the scope of the batch.

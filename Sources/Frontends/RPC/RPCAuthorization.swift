@@ -95,7 +95,7 @@ struct RPCAuthorization {
         switch request {
         case .grepNext, .grepCancel, .changesNext, .changesCancel, .invalidations:
             isRepeated = true
-        case .set(_, _, _, _, _, let version?), .delete(_, _, let version?):
+        case .set(_, _, _, _, _, let version?), .delete(_, _, let version?, _):
             timestamp = max(timestamp, version.clock)
         default: break
         }
@@ -225,7 +225,10 @@ extension RPCAuthorization {
             guard let key = MissedWriteMessage(wireBytes: body.bytes)?.key.bytes else {
                 return .invalid
             }
-            let operation = Operation(.set, keys: [(key, .write)])
+            // The message does not say whether the write was a set or a delete.
+            let set = Operation(.set, keys: [(key, .write)])
+            let maySet = caller.permissions.denial(of: set) == nil
+            let operation = maySet ? set : Operation(.delete, keys: [(key, .write)])
             return GrepvineKey.isValid(key) && node.authorize(&caller, operation) == nil
                 ? .allowed : .filtered([])
         default: return .invalid
@@ -270,16 +273,19 @@ extension RPCAuthorization {
     private mutating func allowsWrite(
         of record: RecordView, _ id: UInt64, _ node: Node, _ output: inout IOBuffer
     ) -> Bool {
-        // A client sends neither tombstones nor the odd origins that mark Paxos ballots.
-        let isAllowed =
-            !record.isTombstone && record.version.origin & 1 == 0
-            && (caller.fastPath.allowsSet(record.key.bytes)
-                || node.authorize(&caller, Operation(.set, keys: [(Array(record.key), .write)]))
-                    == nil)
+        // Odd origins mark Paxos ballots.
+        let isAllowed = record.version.origin & 1 == 0 && permits(record, node)
         if isAllowed, node.context.trusts(record.clock) { return true }
         let reply = WriteReplyMessage(.refused(isAllowed ? .clockSkew : .permissionDenied))
         output.appendFrame(Self.header(.writeReply, id, node), body: reply.encoded())
         return false
+    }
+
+    /// Whether the user may make the set or the delete that a record stands for.
+    private mutating func permits(_ record: RecordView, _ node: Node) -> Bool {
+        if !record.isTombstone, caller.fastPath.allowsSet(record.key.bytes) { return true }
+        let rule: CommandRule = record.isTombstone ? .delete : .set
+        return node.authorize(&caller, Operation(rule, keys: [(Array(record.key), .write)])) == nil
     }
 
     private static func header(_ kind: FrameKind, _ id: UInt64, _ node: Node) -> FrameHeader {

@@ -49,7 +49,7 @@ extension RedisConnection {
         case .get(let key, _, _, let mode) where state.cachesReply:
             noteRead(of: key)
             return .trackedGet(key, mode: mode)
-        case .set(let key, _, _, _, _, _), .delete(let key, _, _):
+        case .set(let key, _, _, _, _, _), .delete(let key, _, _, _):
             beginOwnWrite(of: key, id, node: node)
         case .atomic(let key, let command):
             if state.cachesReply { trackBeforeCommand(key, id, node: node) }

@@ -502,14 +502,14 @@ extension NodeContext {
 /// Checks that a write passes before it starts.
 extension NodeContext {
     /// Whether a mutation runs as a Paxos round rather than as a plain write (rule W7).
-    package func needsRound(_ mutation: Mutation, on key: GrepvineKey) -> Bool {
+    package func needsRound(_ mutation: Mutation, for client: ClientWrite) -> Bool {
         guard mutation.isBlind else { return true }
-        let partition = Partition(of: key)
+        let partition = Partition(of: client.key)
         guard !isSoleOwner, mutation.level != .one,
             localQuorum(of: partition, at: mutation.level) == nil
         else { return false }
-        // With an owner down, only a coordinator that stores last can prove that a SET has lost.
-        return mutation.change == .delete
+        // With an owner down, only a coordinator that stores last can prove that a write has lost.
+        return client.reportsExistence
             || !isOwner(of: partition) && unavailability(of: partition, at: .all) != nil
     }
 

@@ -11,7 +11,9 @@ package struct ClientWrite {
     /// The version of an earlier attempt that may have been applied, if the client retries one
     /// (rule W4).
     package let version: GrepvineVersion?
-    /// Whether the key had a value, for a delete that is a plain write.
+    /// Whether this is a delete whose client must learn if the key had a value.
+    package var reportsExistence = false
+    /// Whether the key had a value, for such a delete that is a plain write.
     var existed = true
     private var lostAttempts = 0
     /// Whether a replica may have stored an earlier attempt.
@@ -58,7 +60,7 @@ package struct ClientWrite {
         next.mayHaveStored = mayHaveStored || !write.coordinator.isCertainlyAbsent
         let staysPlain =
             lostAttempts < (newer.isReadModifyWrite ? 1 : 3)
-            && !context.needsRound(mutation, on: key)
+            && !context.needsRound(mutation, for: self)
             || context.unavailability(of: write.partition, at: .quorum) != nil
         context.emit(
             staysPlain ? .mutate(mutation, next) : .execute(QueuedCommand(mutation, for: next), key)

@@ -201,9 +201,12 @@ package struct DirectClientHandler {
 }
 
 extension RecordView {
-    /// Whether only a node may write this record.
+    /// Whether only a node may write this record. The expiry of a tombstone delays its purge.
     @inline(__always)
-    var isReserved: Bool { !GrepvineKey.isValid(key) || contentType.isInternal || isStamped }
+    var isReserved: Bool {
+        !GrepvineKey.isValid(key) || contentType.isInternal || isStamped
+            || isTombstone && expiry != nil
+    }
 }
 
 extension NodeContext {

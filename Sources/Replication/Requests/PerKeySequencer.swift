@@ -221,7 +221,7 @@ extension Request {
     package var orderedKey: GrepvineKey? {
         switch self {
         case .trackedGet(let key, _, _): key
-        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _, _),
             .expire(let key, _, _), .atomic(let key, _):
             key
         default: nil
@@ -232,7 +232,7 @@ extension Request {
     package func isAtQuorum(_ configuration: borrowing NodeConfiguration) -> Bool {
         switch self {
         case .get(_, let level, _, .value): level ?? configuration.readConsistency == .quorum
-        case .set(_, _, _, _, let level, _), .delete(_, let level, _):
+        case .set(_, _, _, _, let level, _), .delete(_, let level, _, _):
             level ?? configuration.writeConsistency == .quorum
         default: false
         }

@@ -6,15 +6,17 @@ struct BenchWorkload: Sendable {
     /// A finished call, and the number of its key.
     private typealias Call = (number: Int, outcome: BenchOutcome, latency: Int64)
 
-    private let keyspace: GrepvineKeyspace<[UInt8]>
+    private let keyspace: GrepvineKeyspace<GrepvineKey, [UInt8]>
     private let keys: Int
     private let size: Int
 
     private var now: Int64 { CurrentProcess.monotonicNanoseconds }
 
     init(_ client: GrepvineClient, _ values: ResolvedSettings) {
-        keyspace = client.keyspace(values[.benchPrefix] + BenchKey.namespace, of: [UInt8].self)
-            .with(consistency: values[.consistency])
+        keyspace = client.keyspace(
+            values[.benchPrefix] + BenchKey.namespace, of: [UInt8].self, id: GrepvineKey.self
+        )
+        .with(consistency: values[.consistency])
         (keys, size) = (values[.benchKeys], values[.size])
     }
 

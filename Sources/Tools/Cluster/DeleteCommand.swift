@@ -127,15 +127,13 @@ struct BulkKeyDeleter {
     private mutating func delete(_ keys: ArraySlice<GrepvineKey>, _ client: GrepvineClient)
         async throws
     {
-        let keyspace = client.bytes.with(consistency: level)
-        if let version, let key = keys.first {
-            if try await keyspace.delete(key, retrying: version).existed { deleted += 1 }
-            return
-        }
-        let outcomes = try await keyspace.delete(keys)
-        for key in keys {
-            if outcomes.receipts[key]?.existed == true { deleted += 1 }
-            if let error = outcomes.errors[key] { record(error, for: key) }
+        let outcomes = try await KeyOperations(client, consistency: level)
+            .delete(Array(keys), reportsExistence: true, retrying: version)
+        for (key, outcome) in outcomes.sorted(by: { $0.key < $1.key }) {
+            switch outcome {
+            case .success(let receipt): if receipt.existed { deleted += 1 }
+            case .failure(let error): record(error, for: key)
+            }
         }
     }
 

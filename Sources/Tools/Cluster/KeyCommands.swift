@@ -58,9 +58,11 @@ extension Command {
                     + " differ; send a new write instead")
         }
         let receipt = try await invocation.cluster.allowingValueSize(value.count).use {
-            try await $0.keyspace(of: [UInt8].self, contentType: values[.contentType])
-                .with(consistency: values[.consistency])
-                .set(invocation.key, value, expiration: expiration, retrying: version)
+            try await $0.keyspace(
+                of: [UInt8].self, id: GrepvineKey.self, contentType: values[.contentType]
+            )
+            .with(consistency: values[.consistency])
+            .set(invocation.key, value, expiration: expiration, retrying: version)
         }
         let report = JSONWriter.line { json in
             json.member("version", "\(receipt.version)")
@@ -98,10 +100,10 @@ extension Command {
                     + limit)
         }
         let receipt = try await invocation.cluster.use {
-            try await $0.bytes.with(consistency: level)
+            try await $0.allKeys.with(consistency: level)
                 .setExpiration(of: invocation.key, to: time.map { .after($0) } ?? .never)
         }
-        return receipt.existed ? .success : invocation.reportNotFound()
+        return receipt != nil ? .success : invocation.reportNotFound()
     }
 }
 

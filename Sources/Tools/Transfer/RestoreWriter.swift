@@ -85,7 +85,7 @@ package struct RestoreWriter {
                 earlier = failure
                 if error.isRetryable, partSize != Self.partSizes.last { continue }
                 // If this fails too, the partial collection expires.
-                if isPartial { _ = try? await client.bytes.delete(key) }
+                if isPartial { _ = try? await client.allKeys.delete(key) }
                 throw failure
             }
         }

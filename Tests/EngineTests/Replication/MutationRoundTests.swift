@@ -43,6 +43,16 @@ struct MutationRoundTests {
         #expect(stored == versions[2] && cluster.value(of: "k", at: 1) == "b")
     }
 
+    @Test(
+        "a delete is a round only if it reports whether the key existed (W7)",
+        arguments: [true, false])
+    func plainDelete(reportsExistence: Bool) throws {
+        _ = responses(to: [.set("k", value: [97], .bytes, .never, .quorum)])
+        _ = responses(to: [.delete("k", .quorum, reportsExistence: reportsExistence)])
+        let stored = try #require(cluster.nodes[1].node.store.find("k" as GrepvineKey)?.record)
+        #expect(stored.kind == .tombstone && stored.version.isReadModifyWrite == reportsExistence)
+    }
+
     @Test("a client cannot send the internal form of a mutation", arguments: [false, true])
     func internalCommand(isBatched: Bool) throws {
         let set = AtomicCommand(Mutation(.set([1], .bytes), level: .quorum))

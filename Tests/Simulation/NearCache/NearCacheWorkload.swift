@@ -54,7 +54,8 @@ final class NearCacheWorkload {
         {
             checker.observe(entry.version, of: key, by: call.client)
         }
-        guard call.client < clients.count, !plantedBugs.contains(.cachedOwnWrites) || request.isRead
+        guard call.client < clients.count,
+            !plantedBugs.contains(.cachedOwnWrites) || request.isReadOnly
         else { return }
         clients[call.client].cache.complete(effect, response: response)
     }

@@ -71,7 +71,8 @@ extension Simulator {
             "c\(client) \(calls.count) \(operation.verb) \(operation.key)"
                 + " \(operation.level.rawValue) at n\(machine.index)"
         }
-        let request = request(for: operation, above: checker.committedVersion(of: number))
+        let request = request(
+            for: operation, of: client, above: checker.committedVersion(of: number))
         send(request, .key(number), of: client, at: machine, behind: position)
         return number
     }
@@ -109,14 +110,14 @@ extension Simulator {
     }
 
     func request(
-        for operation: HistoryChecker.Operation, above minVersion: GrepvineVersion
+        for operation: HistoryChecker.Operation, of client: Int, above minVersion: GrepvineVersion
     ) -> Request {
         let (key, level) = (operation.key, operation.level)
         return switch operation.kind {
         case .get: .get(key, level, atLeast: operation.usesMinVersion ? minVersion : nil)
         case .set(let value, let expiry):
             .set(key, value: value, .text, expiry.map(GrepvineExpiration.at) ?? .never, level)
-        case .delete: .delete(key, level)
+        case .delete: .delete(key, level, reportsExistence: directClients[client] == nil)
         case .expire(let expiry): .expire(key, expiry.map(GrepvineExpiration.at) ?? .never, level)
         case .exchange(let value): .atomic(key, AtomicCommand([Array("getset".utf8), value]))
         }
@@ -344,7 +345,8 @@ extension Request {
         switch self {
         case .set(let key, let value, let type, let expiration, let level, _):
             .set(key, value: value, type, expiration, level, retrying: version)
-        case .delete(let key, let level, _): .delete(key, level, retrying: version)
+        case .delete(let key, let level, _, let reportsExistence):
+            .delete(key, level, retrying: version, reportsExistence: reportsExistence)
         default: nil
         }
     }
@@ -352,7 +354,8 @@ extension Request {
     /// Returns the version of this write if the response acknowledges it at QUORUM or ALL.
     func acknowledgedVersion(in response: Response) -> GrepvineVersion? {
         switch (self, response) {
-        case (.set(_, _, _, _, .one, _), _), (.delete(_, .one, _), _), (.expire(_, _, .one), _): nil
+        case (.set(_, _, _, _, .one, _), _), (.delete(_, .one, _, _), _), (.expire(_, _, .one), _):
+            nil
         case (_, .written(let receipt)): receipt.version
         case (_, .atomic(_, let version)): version
         default: nil
@@ -362,7 +365,7 @@ extension Request {
     /// The key of a single-key request; nil for other requests.
     var key: GrepvineKey? {
         switch self {
-        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+        case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _, _),
             .expire(let key, _, _), .atomic(let key, _), .explain(let key):
             key
         default: nil

@@ -36,7 +36,7 @@ extension Simulator {
             "c\(client) \(fanOut.call) \(operation.verb) \(operation.key)"
                 + " \(operation.level.rawValue) directly at \(ownerMachines)"
         }
-        let request = request(for: operation, above: minVersion)
+        let request = request(for: operation, of: client, above: minVersion)
         register(.request(request), .key(number), of: client, at: home, start: now)
         fanOuts[fanOut.call] = fanOut
         calls[fanOut.call].epoch = min(topology.epoch, current.epoch)
@@ -44,13 +44,18 @@ extension Simulator {
             count("direct request by a stale topology")
         }
         queue.add(.direct(.ownerTimeout(call: fanOut.call)), at: now + Self.ownerTimeout)
-        if case .set(let value, let expiry) = operation.kind {
+        if operation.kind != .get {
             let version = direct.clock.next(at: wall + direct.skew)
             fanOut.write = WriteCoordinator(
                 owners: owners, level: operation.level, version: version)
-            let record = Record(
-                key: operation.key, version: version, expiry: expiry, contentType: .text,
-                value: value)
+            var record = Record.tombstone(operation.key, version)
+            if case .set(let value, let expiry) = operation.kind {
+                record = Record(
+                    key: operation.key, version: version, expiry: expiry, contentType: .text,
+                    value: value)
+            } else {
+                count("direct delete")
+            }
             for _ in owners { sendWrite(record.encoded(), of: fanOut) }
         } else {
             fanOut.read = ReadCoordinator(
@@ -84,12 +89,12 @@ extension Simulator {
     ) -> Bool {
         switch operation.kind {
         case .get: true
-        case .set:
+        case .set, .delete:
             operation.level != .one && client.timestampsResumeAt <= now
                 && owners.allSatisfy {
                     machines[$0].process != nil && client.health[$0]?.isAvoided != true
                 }
-        case .delete, .expire, .exchange: false
+        case .expire, .exchange: false
         }
     }
 

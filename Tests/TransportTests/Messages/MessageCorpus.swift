@@ -66,6 +66,7 @@ enum MessageCorpus {
         .set("k", value: [1], .bytes, .never, .all, retrying: version),
         .set("k", value: [1], .bytes, .after(.milliseconds(1500)), .quorum),
         .delete("{tag}k", nil), .delete("k", .one), .delete("k", .one, retrying: version),
+        .delete("k", .quorum, reportsExistence: false),
         .expire("k", .after(.seconds(-1)), nil), .expire("k", .never, nil),
         .expire("k", .at(GrepvineTime(milliseconds: .max)), .all),
         .grep(GrepQuery("foo|bar")), .grep(fullQuery), .grep(recentQuery),

@@ -13,8 +13,8 @@ struct Routes: Sendable {
     private static let policy = GrepvineComputePolicy(
         expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(30),
         notFoundTTL: .seconds(10), tags: [tag])
-    private var products: GrepvineKeyspace<Product> {
-        client.keyspace("products:", of: Product.self)
+    private var products: GrepvineKeyspace<UInt64, Product> {
+        client.keyspace("products:", of: Product.self, id: UInt64.self, policy: Self.policy)
     }
 
     func respond(to request: HTTPServer.Request) async -> HTTPServer.Response {
@@ -44,7 +44,7 @@ struct Routes: Sendable {
     /// Reads through the cache. Concurrent misses in all instances share one database query.
     private func product(_ text: String) async throws -> HTTPServer.Response {
         guard let id = UInt64(text) else { return (400, "the ID must be a number") }
-        let product = try await products.getOrCompute(id, policy: Self.policy) {
+        let product = try await products.getOrCompute(id) {
             metrics.add(1, to: "catalog_database_reads_total")
             return try await database.product(id)
         }
@@ -57,7 +57,7 @@ struct Routes: Sendable {
         let fields = text.split(separator: ",")
         let ids = fields.compactMap { UInt64($0) }
         guard ids.count == fields.count else { return (400, "the IDs must be numbers") }
-        let found = try await products.getOrCompute(ids, policy: Self.policy) { missing in
+        let found = try await products.getOrCompute(ids) { missing in
             metrics.add(1, to: "catalog_database_reads_total")
             return try await database.products(missing)
         }

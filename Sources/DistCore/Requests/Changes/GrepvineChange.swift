@@ -26,6 +26,8 @@ public struct GrepvineChange: Hashable, Sendable {
     public var value: [UInt8]?
     /// Whether the value is valid UTF-8, if the node has checked that once for all its readers.
     package var isText: Bool?
+    /// Whether the reader has asked for no values. Only the Swift client sets it.
+    package var omitsValue = false
 
     package init(
         key: GrepvineKey, version: GrepvineVersion, kind: Kind,

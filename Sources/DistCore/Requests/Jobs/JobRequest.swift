@@ -16,6 +16,14 @@ package enum JobRequest: Hashable, Sendable, Codable {
     /// below every write that begins after the response. It takes twice the clock tolerance.
     case cutoff
 
+    /// Whether the request changes no job.
+    package var isReadOnly: Bool {
+        switch self {
+        case .list, .show, .cutoff: true
+        case .create, .cancel, .claim, .report: false
+        }
+    }
+
     /// Whether the request is safe to retry after a lost response.
     package var isRepeatable: Bool {
         if case .create(_, nil, _) = self { false } else { true }

@@ -67,9 +67,10 @@ extension Request {
             writer.begin(.get, key, level, optionalCount: mode == .value ? 0 : 1)
             writer.write(atLeast)
             if mode != .value { writer.write(UInt64(mode.rawValue)) }
-        case .delete(let key, let level, let retrying):
-            writer.begin(.delete, key, level)
+        case .delete(let key, let level, let retrying, let reportsExistence):
+            writer.begin(.delete, key, level, optionalCount: reportsExistence ? 0 : 1)
             writer.write(retrying)
+            if !reportsExistence { writer.write(false) }
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             writer.begin(.set, key, level)
             writer.write(binary: value)
@@ -169,7 +170,9 @@ extension Request {
         case .delete:
             self = .delete(
                 try reader.readKey(), try reader.readConsistency(),
-                retrying: try reader.readOptionalVersion())
+                retrying: try reader.readOptionalVersion(),
+                reportsExistence: unreadCount > 0 ? try reader.readBool() : true)
+            unreadCount = max(0, unreadCount - 1)
         case .expire:
             let key = try reader.readKey()
             let level = try reader.readConsistency()

@@ -6,8 +6,13 @@ public import GrepvineDistCore
     public import Foundation
 #endif
 
-/// The conversion between the values of a keyspace and stored bytes.
-struct ValueCodec<Value: Sendable>: Sendable {
+/// The conversion between the values of a keyspace and stored bytes, for a type that is not stored
+/// as JSON. For a Protocol Buffers message:
+///
+///     let codec = GrepvineCodec<Order>(
+///         encode: { try $0.serializedBytes() }, decode: { try Order(serializedBytes: $0) })
+///     let orders = client.keyspace("orders:", id: UUID.self, codec: codec)
+public struct GrepvineCodec<Value: Sendable>: Sendable {
     var contentType: GrepvineContentType
     /// Whether `decode` accepts any bytes, including the internal format of a collection.
     fileprivate var isRaw = false
@@ -20,18 +25,49 @@ struct ValueCodec<Value: Sendable>: Sendable {
     }
 }
 
-extension ValueCodec<[UInt8]> {
+extension GrepvineCodec {
+    /// Creates a codec. An error of either function reaches the caller as `badValue`.
+    ///
+    /// - Parameters:
+    ///   - contentType: The content type to store with each value.
+    ///   - encode: Returns the bytes of a value.
+    ///   - decode: Returns the value that has these bytes.
+    public init(
+        contentType: GrepvineContentType = .bytes,
+        encode: @escaping @Sendable (Value) throws -> [UInt8],
+        decode: @escaping @Sendable ([UInt8]) throws -> Value
+    ) {
+        self.contentType = contentType
+        self.encode = { value throws(GrepvineError) in
+            do {
+                return try encode(value)
+            } catch {
+                throw .notApplied(.badValue, "cannot encode \(Value.self): \(error)")
+            }
+        }
+        self.decode = { bytes, key throws(GrepvineError) in
+            do {
+                return try decode(bytes)
+            } catch {
+                throw .notApplied(
+                    .badValue, "cannot decode the value of \(key) as \(Value.self): \(error)")
+            }
+        }
+    }
+}
+
+extension GrepvineCodec<[UInt8]> {
     static let bytes = Self(
         contentType: .bytes, isRaw: true, encode: { $0 }, decode: { bytes, _ in bytes })
 }
 
-extension ValueCodec<Data> {
+extension GrepvineCodec<Data> {
     fileprivate static let data = Self(
         contentType: .bytes, isRaw: true, encode: { Array($0) }, decode: { bytes, _ in Data(bytes) }
     )
 }
 
-extension ValueCodec<String> {
+extension GrepvineCodec<String> {
     static let text = Self(
         contentType: .text, encode: { Array($0.utf8) },
         decode: { bytes, key throws(GrepvineError) in
@@ -40,14 +76,14 @@ extension ValueCodec<String> {
         })
 }
 
-extension ValueCodec where Value: Codable {
+extension GrepvineCodec where Value: Codable {
     /// Selects the codec at run time, so that generic code gets the same one as concrete code.
     init(_ configuration: GrepvineClientConfiguration) {
         let raw: Any? =
             switch Value.self {
-            case is String.Type: ValueCodec<String>.text
-            case is [UInt8].Type: ValueCodec<[UInt8]>.bytes
-            case is Data.Type: ValueCodec<Data>.data
+            case is String.Type: GrepvineCodec<String>.text
+            case is [UInt8].Type: GrepvineCodec<[UInt8]>.bytes
+            case is Data.Type: GrepvineCodec<Data>.data
             default: nil
             }
         let json = JSONCoder(configuration)
