@@ -158,7 +158,8 @@ private final class LeasedWork<Value: Sendable>: @unchecked Sendable {
         guard let body else { preconditionFailure("the work of a lease has outlived its caller") }
         // The lease may have been lost while this task waited for the actor.
         try Task.checkCancellation()
-        return try await KeyOperations.$fence.withValue(.lease) { try await body(lease) }
+        let fences = KeyOperations.fences.union(.lease)
+        return try await KeyOperations.$fences.withValue(fences) { try await body(lease) }
     }
 }
 

@@ -45,7 +45,7 @@ struct ClientLimitTests {
             cancelled.cancel()
             #expect(await cancelled.value)
             #expect(failure?.code == .timedOut && failure?.isDefinite == true)
-            #expect(failure?.message.contains("the limit is 1 (maxInFlight)") == true)
+            #expect(failure?.message.contains("1 may be in flight (maxInFlight)") == true)
             node.onRequest { _ in .reply(.entry(nil)) }
             node.reply(held[0], .entry(nil))
             _ = try await [first, client.strings.get("d")]
@@ -63,6 +63,23 @@ struct ClientLimitTests {
             let single = await thrown { try await cache.getOrCompute("k") { "computed" } }
             let batch = await thrown { try await cache.getOrCompute(["k"]) { _ in [:] } }
             #expect([single?.code, batch?.code] == [.timedOut, .timedOut])
+        }
+    }
+
+    @Test("the renewal and the release of a lease do not wait for capacity")
+    func leaseSteps() async throws {
+        try await withOneCallInFlight { client, node in
+            let blocker = Task { try await client.strings.with(timeout: .seconds(600)).get("a") }
+            defer { blocker.cancel() }
+            await node.data(1)
+            node.onRequest { _ in .reply(.atomic(.ok, .zero)) }
+            let operations = KeyOperations(client)
+            for step in [
+                ComputeCommand.renew(holder: 1, ttl: .seconds(1)), .release(holder: 1, nil),
+            ] {
+                #expect(
+                    try await operations.execute(AtomicCommand(lock: step), on: "l").reply == .ok)
+            }
         }
     }
 

@@ -48,14 +48,30 @@ struct TaggedKeyspaceTests {
         }
     }
 
+    @Test(
+        "another policy and further tags keep the keyspace's own tags",
+        arguments: ["prices", "row"])
+    func derivedKeyspace(tag: String) async throws {
+        try await withSingleNode { client in
+            let row = Self.prices(client).with(
+                policy: .init(notFoundTTL: .seconds(1)), tags: ["row"])
+            try await row.set(7, [40])
+            #expect(try await row.get(7) == [40])
+            try await client.invalidate(tag: tag)
+            #expect(try await row.get(7) == nil)
+        }
+    }
+
     @Test("a computation reads no invalidated value, even through a keyspace without its tags")
     func readsOfComputation() async throws {
         try await withSingleNode { client in
             let prices = Self.prices(client)
-            let untagged = prices.with(policy: GrepvineComputePolicy())
+            let untagged = client.keyspace("price:", of: [Int].self, id: Int.self)
             try await prices.set(7, [40])
             try await client.invalidate(tag: "prices")
             #expect(try await Self.readings(of: untagged) == Self.found)
+            let leased = try await client.withLease("job") { _ in try await untagged.get(7) }
+            #expect(leased == [40])
             let page = try await client.keyspace("page:", of: [Int?].self).getOrCompute("home") {
                 try await Self.readings(of: prices) + Self.readings(of: untagged)
                     + [try await untagged.getOrCompute(7) { [35] }.first]

@@ -94,6 +94,15 @@ extension ClusterTests {
             }
         }
 
+        @Test("deletes that wait for capacity are not sent to a node that is known to hang")
+        func queuedDeletes() async throws {
+            try await withProducts { products, _, cluster in
+                try await pauseFirstNode(of: cluster)
+                let products = products.with(timeout: .seconds(30))
+                try await concurrently(3000) { try await products.delete($0) }
+            }
+        }
+
         @Test("a direct delete of an absent key keeps its computation from being stored (C7)")
         func deleteDuringComputation() async throws {
             try await withProducts { products, _, _ in

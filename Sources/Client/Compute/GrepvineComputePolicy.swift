@@ -30,7 +30,7 @@ public struct GrepvineComputePolicy: Hashable, Sendable {
 /// The rules by which a keyspace judges entries and stores results.
 struct ComputeRules<Value: Sendable>: Sendable {
     let codec: GrepvineCodec<Value>
-    let tags: TagSet
+    var tags: TagSet
     let staleWindow: Duration
     private let expiration: GrepvineExpiration
     private let configuredNotFoundTTL: Duration?
@@ -111,8 +111,8 @@ extension GrepvineClient {
     func compute<Value>(isStored: Bool, _ body: () async throws -> Value) async throws -> Value {
         defer { keepCallerIsolation() }
         instruments?.increment(.computations)
-        let fence = KeyOperations.fence ?? (isStored ? .computation : nil)
-        return try await KeyOperations.$fence.withValue(fence) {
+        let fences = KeyOperations.fences.union(isStored ? .computation : [])
+        return try await KeyOperations.$fences.withValue(fences) {
             try await within(nil, body)
         }
     }

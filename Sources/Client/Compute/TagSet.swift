@@ -13,6 +13,10 @@ struct TagSet: Hashable, Sendable {
         keys = names.count < 2 ? names.map(TagKey.named) : Set(names.map(TagKey.named)).sorted()
     }
 
+    private init(keys: Set<GrepvineKey>) { self.keys = keys.sorted() }
+
+    func union(_ other: TagSet) -> TagSet { TagSet(keys: Set(keys + other.keys)) }
+
     var isEmpty: Bool { keys.isEmpty }
 
     /// The stamp of a value without tags.
@@ -73,7 +77,7 @@ extension StoredEntry {
         guard stamp == TagSet.none else {
             return stamp != TagSet.invalidated && self.stamp == stamp
         }
-        return self.stamp == TagSet.none || !KeyOperations.isFenced
+        return self.stamp == TagSet.none || !KeyOperations.isComputing
     }
 }
 

@@ -22,7 +22,7 @@ extension GrepvineKeyspace {
     ) async throws -> [Part]? {
         let key = key(for: id)
         // The reply to a path has no stamp, so the whole value is read where that matters.
-        if !rules.tags.isEmpty || KeyOperations.isFenced {
+        if !rules.tags.isEmpty || KeyOperations.isComputing {
             guard try await operations.currentEntry(of: key, rules.tags) != nil else { return nil }
         }
         switch try await run("json.get", key, path, as: .get).reply {

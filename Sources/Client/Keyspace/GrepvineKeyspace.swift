@@ -37,13 +37,18 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
     ///     and searches treat every level but `one` as `quorum`.
     ///   - timeout: The time limit for each call, in place of the configuration's.
     ///   - session: The session whose earlier reads and writes each read and search must reflect.
-    ///   - policy: The lifetime and the tags of the values, for example with a tag for one ID.
+    ///   - policy: The lifetimes of computed values. Its tags are added to the keyspace's.
+    ///   - tags: Further tags, such as one for a single ID.
     public func with(
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil,
-        session: GrepvineSession? = nil, policy: GrepvineComputePolicy? = nil
+        session: GrepvineSession? = nil, policy: GrepvineComputePolicy? = nil, tags: [String]? = nil
     ) -> Self {
         var copy = self
-        if let policy { copy.rules = ComputeRules(policy, codec) }
+        if let policy {
+            copy.rules = ComputeRules(policy, codec)
+            copy.rules.tags = copy.rules.tags.union(rules.tags)
+        }
+        if let tags { copy.rules.tags = copy.rules.tags.union(TagSet(tags)) }
         copy.operations.consistency = consistency ?? operations.consistency
         copy.operations.timeout = timeout?.clamped ?? operations.timeout
         copy.operations.session = session ?? operations.session
@@ -98,7 +103,8 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
     /// - Parameters:
     ///   - id: The key without the prefix.
     ///   - value: The new value.
-    ///   - expiration: When the key expires. `.keep` needs a majority of the owners at every level.
+    ///   - expiration: When the key expires; the policy's applies only to computed values. `.keep`
+    ///     needs a majority of the owners at every level.
     ///   - version: To retry a write that may have been applied, the `version` of its error. Pass
     ///     the same value and expiration. The write then takes effect at most once and never
     ///     overwrites a newer one; it fails with `conflict` if a newer write may have come first.

@@ -12,19 +12,23 @@ package struct KeyOperations: Sendable {
         var mode = ReadMode.value
     }
 
-    /// A closure whose reads outlive it, so that they must not be older than its start (rule C7).
-    enum Fence {
-        /// The closure of `getOrCompute`.
-        case computation
+    /// The closures whose reads outlive them, so that they must not be older than their start (rule C7).
+    struct Fences: OptionSet {
+        let rawValue: UInt8
+
+        /// The closure of `getOrCompute`, whose result is stored as current.
+        static let computation = Fences(rawValue: 1)
         /// The closure of `withLease`. It may write on the strength of a read, so a value whose
         /// holder cannot be reached is not a miss.
-        case lease
+        static let lease = Fences(rawValue: 2)
     }
 
-    /// The outermost closure of this kind that the task runs, or else a lease within it.
-    @TaskLocal static var fence: Fence?
+    /// The closures of these kinds within which the task runs.
+    @TaskLocal static var fences: Fences = []
 
-    static var isFenced: Bool { fence != nil }
+    static var isFenced: Bool { !fences.isEmpty }
+
+    static var isComputing: Bool { fences.contains(.computation) }
 
     let client: GrepvineClient
     var consistency: GrepvineConsistency?
@@ -51,9 +55,9 @@ package struct KeyOperations: Sendable {
     /// Combines the level, the session and the task's fence.
     func readOptions(for key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> ReadOptions {
         var options = ReadOptions(level: consistency, atLeast: atLeast)
-        let fence = Self.fence
-        options.mode = readMode ?? (fence == .lease ? .requiredValue : .value)
-        if consistency == nil, fence != nil {
+        let fences = Self.fences
+        options.mode = readMode ?? (fences.contains(.lease) ? .requiredValue : .value)
+        if consistency == nil, !fences.isEmpty {
             options.level = client.configuration.readConsistency == .all ? .all : .quorum
         }
         switch session?.minVersion(of: key) {

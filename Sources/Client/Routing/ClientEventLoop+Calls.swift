@@ -54,7 +54,7 @@ extension ClientEventLoop {
 
     private func enqueue(_ call: PendingCall, on link: NodeLink) {
         wake(at: call.deadline)
-        if link.state == .ready, call.isInternal || link.queue.isEmpty && hasCapacity(link) {
+        if link.queue.isEmpty && hasCapacity(link) || hasRoom(link) && call.skipsQueue {
             return send(call, on: link)
         }
         // A node that has just rejected the credentials is not worth waiting for. Others are still
@@ -76,11 +76,14 @@ extension ClientEventLoop {
         }
     }
 
-    /// Whether a link is connected, is below `maxInFlight`, and has room for the largest request.
     private func hasCapacity(_ link: NodeLink) -> Bool {
+        link.callsInFlight < configuration.maxInFlight && hasRoom(link)
+    }
+
+    /// Whether a link is connected, and its output buffer has room for the largest request.
+    private func hasRoom(_ link: NodeLink) -> Bool {
         guard link.state == .ready, let connection = link.connection else { return false }
-        return link.callsInFlight < configuration.maxInFlight
-            && connection.output.count + configuration.maxFrame <= connection.outputLimit
+        return connection.output.count + configuration.maxFrame <= connection.outputLimit
     }
 
     /// Sends the queued calls for which their links now have capacity.
@@ -93,7 +96,12 @@ extension ClientEventLoop {
     func sendQueuedCalls(on link: NodeLink) {
         while hasCapacity(link), let call = link.queue.popFirst() {
             call.stage = .unrouted
-            send(call, on: link)
+            // A hung node regains capacity when the client gives up on its requests.
+            if link.health.isAvoided, selectLink(for: call)?.isPreferred == true {
+                backlog.append(call)
+            } else {
+                send(call, on: link)
+            }
         }
     }
 
@@ -110,13 +118,7 @@ extension ClientEventLoop {
                 "the request is \(size) bytes, the limit is \(configuration.maxFrame) "
                     + "(maxFrame); nothing was sent")
         }
-        // Only an internal call is sent without waiting for room.
-        guard connection.output.count + size <= connection.outputLimit else {
-            return refuse(
-                call, .overloaded,
-                "the output buffer for \(link.address) is full"
-                    + " (\(connection.output.count) bytes); nothing was sent")
-        }
+        invariant(hasRoom(link), rule: "W6", "a call waits until its link has room for it")
         lastRequestID += 1
         call.sendCount += 1
         if call.sendCount > 1 {
@@ -206,8 +208,8 @@ extension ClientEventLoop {
         case .sent(let link, _, _): cause = "\(link.address) did not reply within \(timeout)"
         case .queued(let link, _) where link.state == .ready:
             cause =
-                "timed out after \(timeout) behind \(link.callsInFlight.counted("call")) in flight"
-                + " to \(link.address), the limit is \(configuration.maxInFlight) (maxInFlight)"
+                "timed out after \(timeout) among \(link.load.counted("call")) to \(link.address),"
+                + " of which \(configuration.maxInFlight) may be in flight (maxInFlight)"
         case .queued(let link, _):
             let reason = link.lastFailure.map { ": \($0.cause)" } ?? ""
             cause = "timed out after \(timeout), \(link.address) is not connected\(reason)"

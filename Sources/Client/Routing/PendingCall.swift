@@ -58,8 +58,7 @@ import Synchronization
     let partition: Partition?
     let timeout: Duration
     let deadline: Instant
-    /// True for the client's own requests, such as a topology refresh, which are exempt from
-    /// `maxInFlight`.
+    /// True for the client's own requests, such as a topology refresh.
     let isInternal: Bool
     private let handover = Atomic<UInt8>(0)
     @safe private var result: Reply?
@@ -191,6 +190,16 @@ extension PendingCall {
 
     /// Whether the call may be sent again although it may have been applied.
     var isRepeatable: Bool { isReadOnlyCommand || request.isRepeatable }
+
+    /// Whether the call is exempt from `maxInFlight`. A peak of other calls must not make the client
+    /// lose a lease, or keep one too long.
+    var skipsQueue: Bool {
+        guard case .atomic(_, let command) = request, command.isCompute else { return isInternal }
+        switch ComputeCommand(command.arguments) {
+        case .renew, .release: return true
+        default: return isInternal
+        }
+    }
 
     /// The connections that have an attempt of this write which may still take effect, or already
     /// has. The caller may read them once the call is complete.

@@ -34,7 +34,7 @@ extension GrepvineKeyspace {
     /// The IDs are fetched in pages as iteration needs them, so the listing is not a snapshot. It
     /// has each ID at most once, and only those that the client's user may read. Unless the level is
     /// `one`, it reflects all writes that a quorum had acknowledged before it began. A key for which
-    /// ``id(of:)`` returns nil is not in the keyspace, and is not listed.
+    /// ``id(of:)`` returns nil is not listed.
     ///
     ///     for try await id in users.ids() { print(id) }
     ///
@@ -66,6 +66,8 @@ extension GrepvineKeyspace {
     /// The nodes do the work as a job, and the call waits for it whatever the timeout. Cancellation
     /// cancels the job. A key that is written after the call has begun stays. See <doc:Grep>.
     ///
+    /// Like ``grep(_:)``, it covers every key with the keyspace's prefix, even one that is no `ID`.
+    ///
     /// - Parameter query: The search, without limits, a cursor or an empty alternative. An empty
     ///   pattern needs another condition in the query, such as a key prefix or a JSON path.
     /// - Returns: The number of deleted keys.
@@ -87,6 +89,8 @@ extension GrepvineKeyspace {
     }
 
     /// Deletes all keys whose IDs begin with a prefix. Keys that are created meanwhile may stay.
+    ///
+    /// It covers every key with these bytes, even one that is no `ID`, such as `users:7:avatar`.
     ///
     /// - Parameter prefix: The first bytes of the IDs. It and the keyspace's prefix must not both
     ///   be empty.
