@@ -725,7 +725,11 @@ extension GrepvineServer {
         case .chaos(let request, let id): reply(perform(request), id)
         case .credentials(let task): _ = credentialThread.post { task.run() }
         case .decode(let task, let id): _ = decodeThread.post { (task(), id) }
-        case .resume(let client): updateSession(client) { $0.resume(node.context.budget) }
+        case .resume(let client):
+            updateSession(client) { session in
+                session.resume(node.context.budget)
+                if session.admissionDeadline != nil { startHandshakeTimeout(of: session) }
+            }
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
         case .rejoin(let addresses):

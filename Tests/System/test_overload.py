@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import json
 import random
+import resource
 import socket
 
 import pytest
@@ -21,6 +22,14 @@ def node(new_cluster):
     [node] = new_cluster(*NODE_FLAGS).start(1)
     call(node.resp, "SET", "document", DOCUMENT)
     return node
+
+
+@pytest.fixture
+def many_descriptors():
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(limits[0], 4096), limits[1]))
+    yield
+    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
 
 
 def client_memory(node):
@@ -69,29 +78,32 @@ def test_stalled_clients_are_evicted_and_an_idle_one_is_not(node, read):
     assert_bounded_and_released(node)
 
 
+@pytest.mark.usefixtures("many_descriptors")
 @pytest.mark.parametrize("request_bytes", [
     encode("SET", "key", b"v" * 30_000)[:15_000],
     encode("MULTI") + 4 * encode("SET", "key", b"v" * 9000),
-    encode("BLPOP", b"k" * 30_000, 0),
+    encode("BLPOP", b"k" * 10_000, 0),
 ], ids=["unfinished", "multi", "blocked"])
 def test_many_small_holders_are_evicted_and_a_small_request_is_served(new_cluster, request_bytes):
-    [node] = new_cluster("--client-memory", "8m").start(1)
+    [node] = new_cluster("--client-memory", "32m").start(1)
     with NoisyClient(node) as client:
-        client.stall(800, request_bytes)
+        client.stall(2500, request_bytes)
         wait_until("a client is evicted", lambda: node.metrics()["evicted_clients_total"])
         assert call(node.resp, "PING") == b"PONG"
+        wait_until("the rest fit into the budget", lambda: client_memory(node) <= 33 << 20)
     assert_bounded_and_released(node)
 
 
 def test_stalled_tls_handshakes_are_evicted(new_cluster, certs):
-    [node, _] = new_cluster("--client-memory", "8m", tls_dir=certs).start(2)
+    [node, _] = new_cluster("--client-memory", "32m", tls_dir=certs).start(2)
     with NoisyClient(node) as client:
         # The header of a handshake record, whose content never follows.
-        client.stall(200, bytes([22, 3, 1, 1, 0]))
+        client.stall(400, bytes([22, 3, 1, 1, 0]))
         wait_until("a client is evicted", lambda: "client-evicted" in node.log())
         node.require("set", "key", "value", "--consistency", "all")
 
 
+@pytest.mark.usefixtures("many_descriptors")
 def test_an_idle_connection_takes_at_most_16_kib(node):
     commands = [("SET", "page", b"v" * 30_000), ("GET", "page")] + 50 * [("INCR", "count")]
 

@@ -559,7 +559,7 @@ extension GrepvineServer {
                 session: $0.id,
                 bytes: node.context.budget.bytes(ofSession: $0.id) + $0.memory.shared,
                 progress: $0.connection.bytesSent &+ $0.connection.bytesReceived,
-                isBlocking: $0.isBlocking(node.context.budget))
+                isBlocking: $0.isBlocking(node.context.budget, at: now.instant))
         }
         let budget = node.context.budget
         if eviction.evict(among: clients, budget, at: now.instant, close: evict) {

@@ -338,9 +338,11 @@ extension ServerSession {
         return memory
     }
 
-    /// The memory of a TLS handshake in bytes. One that stalls in a large message was measured at
-    /// 95 KiB.
-    private static let handshakeBytes = 128 << 10
+    /// The memory of a TLS handshake in bytes, as measured for one that stalls in a large message.
+    private static let handshakeBytes = 96 << 10
+    /// The time before its deadline from which a handshake counts as stalled. A client that opens
+    /// a whole pool at once takes seconds to answer.
+    private static let lateHandshake = Duration.seconds(5)
 
     /// The memory that OpenSSL keeps until the client sends more. A handshake that waits for its
     /// reservation has not begun.
@@ -352,13 +354,14 @@ extension ServerSession {
     }
 
     /// Whether only the client can make the session release its memory.
-    func isBlocking(_ shared: MemoryBudget) -> Bool {
+    func isBlocking(_ shared: MemoryBudget, at now: Instant) -> Bool {
         if stalledOutput != nil || awaitsClient { return true }
+        // A client can keep a blocking command, a MULTI block or subscriptions for ever.
+        let holdsMuch = memory.requests >= shared.minLargeSize
+        if resp?.isBlocked == true { return holdsMuch }
         guard !isPaused, !budget.isWaiting else { return false }
-        if tlsBytes > 0, !isWaiting { return true }
-        // A client can keep a MULTI block, subscriptions or a blocking command for ever.
-        return (resp?.isIdle == true || resp?.isBlocked == true)
-            && memory.requests >= shared.minLargeSize
+        if let admissionDeadline { return admissionDeadline - now < Self.lateHandshake }
+        return resp?.isIdle == true && holdsMuch || connection.hasPartialRecord && !isWaiting
     }
 
     /// Handles `NodeEffect.resume`.

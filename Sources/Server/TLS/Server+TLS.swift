@@ -14,6 +14,11 @@ extension GrepvineServer {
     func offerTLS(to session: ServerSession) {
         guard let certificates else { return }
         session.connection.offerTLS(certificates.context)
+        startHandshakeTimeout(of: session)
+    }
+
+    /// Called again after a wait for memory, which is not the client's fault.
+    func startHandshakeTimeout(of session: ServerSession) {
         session.admissionDeadline =
             now.instant + min(Self.tlsHandshakeTimeout, configuration.clientTimeout)
     }
@@ -71,9 +76,9 @@ extension GrepvineServer {
     /// Closes a session whose handshake has taken too long, and returns whether it did. A client
     /// that has sent nothing may stay where plaintext clients may be idle.
     func closeIfHandshakeTimedOut(_ session: ServerSession) -> Bool {
-        guard let deadline = session.admissionDeadline, deadline <= now.instant else {
-            return false
-        }
+        guard let deadline = session.admissionDeadline, deadline <= now.instant,
+            !session.budget.isWaiting
+        else { return false }
         if session.connection.isAwaitingFirstByte, !session.isClosing, !configuration.requiresTLS,
             !configuration.authenticatesClients
         {
