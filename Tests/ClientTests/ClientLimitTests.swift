@@ -77,8 +77,8 @@ struct ClientLimitTests {
             for step in [
                 ComputeCommand.renew(holder: 1, ttl: .seconds(1)), .release(holder: 1, nil),
             ] {
-                #expect(
-                    try await operations.execute(AtomicCommand(lock: step), on: "l").reply == .ok)
+                let outcome = try await operations.execute(AtomicCommand(lock: step), on: "l")
+                #expect(outcome.reply == .ok)
             }
         }
     }
