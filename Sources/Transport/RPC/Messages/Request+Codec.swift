@@ -171,7 +171,7 @@ extension Request {
             self = .delete(
                 try reader.readKey(), try reader.readConsistency(),
                 retrying: try reader.readOptionalVersion(),
-                reportsExistence: unreadCount > 0 ? try reader.readBool() : true)
+                reportsExistence: unreadCount > 0 ? try Self.readReportsExistence(&reader) : true)
             unreadCount = max(0, unreadCount - 1)
         case .expire:
             let key = try reader.readKey()
@@ -226,6 +226,12 @@ extension Request {
     private static func readMode(from reader: inout MsgpackReader) throws(MsgpackError) -> ReadMode
     {
         try reader.readNilIfPresent() ? .value : reader.readCase("a read mode")
+    }
+
+    private static func readReportsExistence(_ reader: inout MsgpackReader) throws(MsgpackError)
+        -> Bool
+    {
+        try reader.readNilIfPresent() ? true : reader.readBool()
     }
 
     private static func readHits(_ reader: inout MsgpackReader) throws(MsgpackError)
