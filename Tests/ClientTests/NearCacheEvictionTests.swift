@@ -26,10 +26,7 @@ struct NearCacheEvictionTests {
             var random = SeededGenerator(seed: 1)
             let noise = (0..<257 * 4096).map { _ in UInt8.random(in: 0...255, using: &random) }
             // The other traffic turns the cache over several times.
-            let start = ContinuousClock.now
             for round in 0..<50 {
-                // At 20 MiB/s at most, so that several polls leave during each turnover.
-                try await Task.sleep(until: start + .milliseconds(100) * round)
                 for id in 0..<10 {
                     _ = try await web.strings.with(policy: policy).getOrCompute("product:\(id)") {
                         runs.add(1, ordering: .relaxed)

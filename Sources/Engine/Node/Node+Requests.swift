@@ -703,6 +703,7 @@ extension Node {
     @inline(__always)
     private var hasUnpublishedChanges: Bool {
         replica.store.keyChanges.hasBatch || tracker.hasOutput || trackingTable.hasOutput
+            || tracker.arePollsDue(context)
     }
 
     @inline(never)

@@ -14,6 +14,8 @@ final class ReadReportBuffer {
     private var filter: [UInt32] = []
     /// The bytes that were written since the oldest item.
     private var writtenBytes = 0
+    /// The bytes of all writes that this node has coordinated or stored.
+    private(set) var totalWrittenBytes: UInt64 = 0
 
     private static let maxBytes = 32 << 10
     private static let filterSize = 1024
@@ -66,6 +68,7 @@ final class ReadReportBuffer {
     /// Sends the reports if they are due before a write that this node coordinates or stores.
     @inline(__always)
     func send(beforeWriting bytes: Int, _ context: NodeContext) {
+        totalWrittenBytes &+= UInt64(truncatingIfNeeded: bytes)
         guard !isEmpty, recordWrite(of: bytes, memoryLimit: context.configuration.limits.maxMemory)
         else { return }
         send(context)
@@ -85,6 +88,10 @@ final class ReadReportBuffer {
 }
 
 extension NodeContext {
+    /// The bytes of all writes that this node has coordinated or stored, which paces eviction.
+    @inline(__always)
+    package var totalWrittenBytes: UInt64 { readReports.totalWrittenBytes }
+
     /// Whether the reads of a session count for eviction.
     @inline(__always)
     package func countsReads(of session: UInt64) -> Bool {

@@ -49,6 +49,9 @@ package struct KeyTracker {
     /// many partitions in each tick.
     private static let maxReleasedKeys = 1024
     private static let sweptPartitions = 16
+    /// A cache answers its polls at least this often while it is written as many bytes as it holds.
+    /// The next polls then report the clients' hits before eviction can pass a key twice (rule E2).
+    private static let pollsPerTurnover = 64
 
     package private(set) var table = TrackedKeys<TrackedEntry>()
     package private(set) var clients: [UInt64: TrackingClient] = [:]
@@ -75,10 +78,18 @@ package struct KeyTracker {
     private var nextSlowHeartbeat = Instant.start
     /// Whether `send` has work to do.
     package private(set) var hasOutput = false
+    /// The node's `totalWrittenBytes` at which all polls are answered.
+    private var pollsDueAt = UInt64.max
 
     package init() {}
 
     package var bytes: Int { table.bytes + holdCount * Self.holdSize }
+
+    /// Whether `send` must answer the polls, because the node has been written so much.
+    @inline(__always)
+    package func arePollsDue(_ context: NodeContext) -> Bool {
+        context.totalWrittenBytes >= pollsDueAt
+    }
 }
 
 // Clients.
@@ -144,6 +155,10 @@ extension KeyTracker {
         }
         clients[id.session]?.poll = (id, context.now.instant)
         if clients[id.session]?.sequence != sequence { dropAll(of: id.session) }
+        if context.countsReads(of: id.session), let limit = context.configuration.limits.maxMemory {
+            let interval = UInt64(max(1, limit / Self.pollsPerTurnover))
+            pollsDueAt = min(pollsDueAt, context.totalWrittenBytes + interval)
+        }
         markReady(id.session)
     }
 
@@ -424,6 +439,12 @@ extension KeyTracker {
 
     /// Sends the new registrations to the owners, and the invalidations to the clients.
     package mutating func send(_ context: NodeContext) {
+        if arePollsDue(context) {
+            pollsDueAt = .max
+            for session in clients.filter({ $0.value.poll != nil }).keys.sorted() {
+                deliver(to: session, context)
+            }
+        }
         guard hasOutput else { return }
         owners.send(context)
         for session in ready.sorted() where clients[session]?.hasPending == true {

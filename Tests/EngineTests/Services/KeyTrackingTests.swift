@@ -18,7 +18,8 @@ private final class PollingClient {
     var hits: [GrepvineKey] = []
     /// The time at which the last batch says that the other keys were current.
     private(set) var currentAt = Instant.start
-    private var (sequence, number) = (UInt64(0), UInt64(0))
+    private(set) var sequence: UInt64 = 0
+    private var number: UInt64 = 0
     private var polledAt = Instant.start
     private var lastRead: Response?
 
@@ -117,6 +118,21 @@ struct KeyTrackingTests {
         }
         #expect(popularity(of: "held") == [true, true, true])
         #expect(popularity(of: "other") == [false, false, false])
+    }
+
+    @Test(
+        "a cache answers a poll early after writes of a 64th of its memory (E2)",
+        arguments: [true, false])
+    func earlyPoll(evicts: Bool) {
+        let client = PollingClient {
+            $0.limits.maxMemory = 16 << 20
+            if evicts { $0.limits.eviction = .s3fifo }
+        }
+        let value = String(repeating: "v", count: 32 << 10)
+        client.write("SET small \(value)")
+        #expect(client.sequence == 0)
+        for number in 0..<16 { client.write("SET large\(number) \(value)") }
+        #expect(evicts ? (1...4).contains(client.sequence) : client.sequence == 0)
     }
 
     @Test("creating and invalidating a tag each invalidate its key", arguments: [2, 3])
