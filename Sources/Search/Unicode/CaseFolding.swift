@@ -2,14 +2,16 @@ import GrepvineDistCore
 
 /// Unicode simple case folding, which defines the scalars that are equal when case is ignored.
 ///
-/// The table is built once from the standard library's properties. Two scalars are equivalent if
-/// one is the single-scalar lowercase or uppercase mapping of the other, so the Kelvin sign equals
-/// k and ſ equals s. The dotted İ and the dotless ı equal only themselves, as in Unicode's table
-/// without the Turkic rules.
+/// The Kelvin sign equals k, and ſ equals s. The dotted İ and the dotless ı equal only themselves,
+/// as in Unicode's table without the Turkic rules.
 enum CaseFolding {
     /// Each scalar that has case variants, in ascending order, with its equivalence class (RE2's
     /// "orbit"), which includes the scalar itself.
-    static let orbits: [(scalar: UInt32, equals: [UInt32])] = makeOrbits()
+    static let orbits: [(scalar: UInt32, equals: [UInt32])] = UnicodeTable.lists(
+        in: UnicodeClassTable.orbits
+    )
+    .flatMap { orbit in orbit.map { (scalar: $0, equals: orbit) } }
+    .sorted { $0.scalar < $1.scalar }
 
     /// Returns `set` together with all case variants of its members.
     static func closure(of set: ScalarSet) -> ScalarSet {
@@ -35,38 +37,5 @@ enum CaseFolding {
 
     private static func firstOrbit(atOrAfter scalar: UInt32) -> Int {
         orbits.indices.partitionPoint { orbits[$0].scalar < scalar }
-    }
-
-    private static func makeOrbits() -> [(scalar: UInt32, equals: [UInt32])] {
-        var representative: [UInt32: UInt32] = [:]
-        var members: [UInt32: [UInt32]] = [:]
-        // No scalar above U+1FFFF has case variants.
-        for value in UInt32(0x41)...0x1ffff {
-            guard value != 0x130, value != 0x131, let scalar = Unicode.Scalar(value),
-                scalar.properties.changesWhenCaseMapped
-            else { continue }
-            for other in singleCases(of: scalar) {
-                let left = representative[value] ?? value
-                let right = representative[other] ?? other
-                guard left != right else { continue }
-                let joined = (members[left] ?? [left]) + (members[right] ?? [right])
-                members[right] = nil
-                members[left] = joined
-                for member in joined { representative[member] = left }
-            }
-        }
-        let all = members.values.flatMap { orbit in
-            orbit.map { (scalar: $0, equals: orbit.sorted()) }
-        }
-        return all.sorted { $0.scalar < $1.scalar }
-    }
-
-    private static func singleCases(of scalar: Unicode.Scalar) -> [UInt32] {
-        let properties = scalar.properties
-        return [properties.lowercaseMapping, properties.uppercaseMapping].compactMap { mapped in
-            let scalars = mapped.unicodeScalars
-            guard let first = scalars.first, scalars.count == 1, first != scalar else { return nil }
-            return first.value
-        }
     }
 }

@@ -3,17 +3,12 @@
 enum UnicodeSets {
     /// Word characters as defined by UTS #18: alphabetic, mark, decimal number, connector
     /// punctuation and join control.
-    static let word = scan { properties in
-        switch properties.generalCategory {
-        case .decimalNumber, .connectorPunctuation, .nonspacingMark, .spacingMark, .enclosingMark:
-            true
-        default: properties.isAlphabetic || properties.isJoinControl
-        }
-    }
+    static let word = ScalarSet(
+        ["alpha", "m", "nd", "pc", "joinc"].flatMap { builtIn($0).ranges })
     static let notWord = word.inverted
     /// All non-word characters except the line feed.
     static let notWordInLine = word.union(.lineFeed).inverted
-    static let digit = scan { $0.generalCategory == .decimalNumber }
+    static let digit = builtIn("nd")
     static let space = ScalarSet([
         0x9...0xd, 0x20...0x20, 0x85...0x85, 0xa0...0xa0, 0x1680...0x1680, 0x2000...0x200a,
         0x2028...0x2029, 0x202f...0x202f, 0x205f...0x205f, 0x3000...0x3000,
@@ -49,40 +44,32 @@ enum UnicodeSets {
         if parts.count == 2 { return named(String(parts[1]), of: parts[0]) }
         switch normalized {
         case "any": return .all
-        case "assigned": return categorySet("cn")?.inverted
+        case "assigned": return builtIn("cn").inverted
         case "ascii": return ScalarSet([0...0x7f])
         case "whitespace", "space": return space
-        default:
-            return UnicodeProperties.named(normalized) ?? categorySet(normalized)
-                ?? UnicodeScripts.sets[normalized]
+        default: return properties[normalized] ?? categories[normalized] ?? scripts[normalized]
         }
     }
 
     private static func named(_ value: String, of kind: Substring) -> ScalarSet? {
         switch kind {
-        case "gc", "generalcategory": categorySet(value)
-        case "sc", "script": UnicodeScripts.sets[value]
+        case "gc", "generalcategory": categories[value]
+        case "sc", "script": scripts[value]
         default: nil
         }
     }
 
-    private static func categorySet(_ name: String) -> ScalarSet? {
-        // The private-use and unassigned categories are special cases, because they include code
-        // points outside the ranges (`spans`) that are scanned to build the other categories.
-        if name == "co" || name == "privateuse" {
-            return ScalarSet([0xe000...0xf8ff, 0xf0000...0xffffd, 0x100000...0x10fffd])
-        }
-        if name == "cn" || name == "unassigned" { return unassigned }
-        if name == "c" || name == "other" {
-            return ["cc", "cf", "co", "cn"].compactMap(categorySet).reduce(.none) { $0.union($1) }
-        }
-        guard let wanted = UnicodeCategories.named(name) else { return nil }
-        return ScalarSet(wanted.flatMap { rangesOfCategory[$0] ?? [] })
-    }
+    /// The sets by their long and short names, in lower case without underscores.
+    private static let properties = UnicodeTable.sets(in: UnicodeClassTable.properties)
+    private static let categories = UnicodeTable.sets(in: UnicodeClassTable.categories)
+    private static let scripts = UnicodeTable.sets(in: UnicodeScriptTable.text)
 
-    private static let unassigned = ScalarSet(
-        (rangesOfCategory[.unassigned] ?? [])
-            + [0x40000...0xdffff, 0xe1000...0xeffff, 0xffffe...0xfffff, 0x10fffe...0x10ffff])
+    private static func builtIn(_ name: String) -> ScalarSet {
+        guard let set = categories[name] ?? properties[name] else {
+            preconditionFailure("the Unicode tables lack the class \(name)")
+        }
+        return set
+    }
 
     private static func ascii(_ pairs: String...) -> ScalarSet {
         ScalarSet(
@@ -90,45 +77,5 @@ enum UnicodeSets {
                 let bytes = Array(pair.utf8)
                 return UInt32(bytes[0])...UInt32(bytes[1])
             })
-    }
-
-    /// The runs of consecutive scalars that have the same general category.
-    private static let rangesOfCategory: [Unicode.GeneralCategory: [ClosedRange<UInt32>]] = {
-        var runs: [(range: ClosedRange<UInt32>, category: Unicode.GeneralCategory)] = []
-        for value in spans.flatMap({ Array($0) }) {
-            guard let scalar = Unicode.Scalar(value) else { continue }
-            let category = scalar.properties.generalCategory
-            if let last = runs.last, last.category == category, last.range.upperBound + 1 == value {
-                runs[runs.count - 1].range = last.range.lowerBound...value
-            } else {
-                runs.append((value...value, category))
-            }
-        }
-        return Dictionary(grouping: runs, by: \.category).mapValues { $0.map(\.range) }
-    }()
-
-    private static let spans: [ClosedRange<UInt32>] = [
-        0...0xd7ff, 0xe000...0x3ffff, 0xe0000...0xe0fff,
-    ]
-
-    /// Returns the scalars in `spans` whose properties satisfy `holds`. The rest are skipped:
-    /// planes 4 to 13 are unassigned, plane 14 has only tags and variation selectors at its start,
-    /// and planes 15 and 16 are for private use, which no set built here includes.
-    static func scan(_ holds: (Unicode.Scalar.Properties) -> Bool) -> ScalarSet {
-        var ranges: [ClosedRange<UInt32>] = []
-        var start: UInt32?
-        for span in spans {
-            for value in span {
-                let isMember = Unicode.Scalar(value).map { holds($0.properties) } ?? false
-                if isMember, start == nil { start = value }
-                if !isMember, let first = start {
-                    ranges.append(first...(value - 1))
-                    start = nil
-                }
-            }
-            if let first = start { ranges.append(first...span.upperBound) }
-            start = nil
-        }
-        return ScalarSet(ranges)
     }
 }
