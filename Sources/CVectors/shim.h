@@ -41,6 +41,30 @@ static inline uint16_t grepvine_lanes_of_magic(const void *start) {
         | (first == 0xfd)));
 }
 
+// What `grepvine_classify_text` has found.
+typedef struct {
+    // Whether all bytes are printable ASCII other than the backslash.
+    _Bool is_unescaped_ascii;
+    _Bool has_capital;
+} grepvine_text_class;
+
+// Classifies at least 16 bytes in one pass. It may stop at the first other byte.
+static inline grepvine_text_class grepvine_classify_text(const void *start, long count) {
+    grepvine_mask capitals = 0;
+    for (long offset = 0; offset < count; offset += 16) {
+        // The final block overlaps the one before it.
+        long block = offset < count - 16 ? offset : count - 16;
+        // The values of a segment are classified in order, at the speed of memory.
+        __builtin_prefetch((const uint8_t *)start + block + 4096);
+        grepvine_bytes bytes = *(const grepvine_bytes *)((const uint8_t *)start + block);
+        if (grepvine_mask_bits((grepvine_mask)((bytes - 32 > 94) | (bytes == '\\')))) {
+            return (grepvine_text_class){0, 0};
+        }
+        capitals |= (grepvine_mask)(bytes - 'A' < 26);
+    }
+    return (grepvine_text_class){1, grepvine_mask_bits(capitals) != 0};
+}
+
 // Sixteen bytes with their ASCII letters in lower case.
 typedef uint8_t grepvine_vector __attribute__((ext_vector_type(16)));
 static inline grepvine_vector grepvine_lowercased(const void *start) {

@@ -95,7 +95,8 @@ struct CandidateQueue {
     private var next = 0
 
     /// The limits of one step, whose values must stay in the processor's cache.
-    private static let (maxBytes, maxCandidates) = (32 << 10, 128)
+    static let maxBytes = 32 << 10
+    private static let maxCandidates = 128
     /// The DFA divides a longer value among its lanes.
     private static let maxBatchedLength = 1024
 

@@ -36,6 +36,8 @@ struct LogScan {
     private var wanted: Int
     private var bounds = Bounds()
     private var queue = CandidateQueue()
+    /// Whether the scan has reached plain values that no search has probed yet.
+    private var isInNewRecords = false
     private(set) var isFinished = false
 
     private static let minWanted = 16
@@ -62,6 +64,7 @@ struct LogScan {
                 // result. Encoded and binary values are probed every time.
                 if let probed = scanner.probedForms.take() {
                     memo?.store(probed.rawValue + 1, at: candidate.record.offset(in: segment.bytes))
+                    isInNewRecords = true
                 }
                 if scanner.hasEnded { return false }
                 if let match = match.flatMap({ scanner.place($0) }) {
@@ -95,6 +98,10 @@ struct LogScan {
         let notes = memo?.address
         let isSwept = bounds.upper == nil && (memo != nil || !decodesValues)
         let sweep = isSwept ? SegmentSweep(segment, share: 1, &scanner) : nil
+        if isInNewRecords, let sweep, let memo {
+            let stepEnd = min(end, next + CandidateQueue.maxBytes)
+            isInNewRecords = sweep.probeRecords(from: next, to: stepEnd, into: memo)
+        }
         let passed = queue.refill(from: segment, &scanner, isUnfiltered: scanner.scope.isUnfiltered)
         { step, scanner in
             while next < end, !step.isFull {

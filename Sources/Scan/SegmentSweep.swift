@@ -38,6 +38,22 @@ struct SegmentSweep {
             firstSpecialType: RecordView.firstSpecialType)
     }
 
+    /// Notes the forms of the strings in `start..<end` in the memo, so that `nextRecord` can pass
+    /// over them. Returns false if it has stopped at a value that is encoded or binary.
+    func probeRecords(from start: Int, to end: Int, into memo: RecordMemo) -> Bool {
+        var offset = start
+        while offset < end {
+            let record = RecordView(start: base + offset)
+            record.prefetch(distance: 4096)
+            if record.isUncompressedString, memo[offset] == 0 {
+                guard let forms = ValueForms(ofText: record.inlineValue) else { return false }
+                memo.store(forms.rawValue + 1, at: offset)
+            }
+            offset &+= record.size
+        }
+        return true
+    }
+
     /// Removes the documents that the prefilter rules out. Returns false if it was interrupted.
     func narrow(_ candidates: inout BlockSet, of index: TrigramIndexView, _ poll: () -> Bool)
         -> Bool

@@ -9,6 +9,9 @@ enum DecoderTarget: FuzzTarget {
             let middle = value.count / 2
             _ = DecodedValue(element: value, columns: [0..<middle, middle..<value.count]).text
             _ = ValueForms(ofStoredElements: value)
+            precondition(
+                ValueForms(ofText: value).map { $0 == ValueForms(of: value) } ?? true,
+                "the probe of text disagrees with the full one")
             let isPlain = DecodedValue(value, limit: limit).text.elementsEqual(value)
             precondition(
                 isPlain || ValueForms(of: value) == .encoded, "the probe missed an encoding")

@@ -1,3 +1,4 @@
+import CVectors
 import GrepvineDocuments
 
 /// The forms that a value may have besides its stored bytes. Each case includes those before it. A
@@ -35,6 +36,24 @@ package enum ValueForms: UInt8, Sendable {
         } else {
             self = .plain
         }
+    }
+
+    /// Probes a string that is text and not encoded; returns nil for any other. Most such strings
+    /// take a single pass.
+    package init?(ofText bytes: UnsafeRawBufferPointer) {
+        if bytes.count >= 16 {
+            let text = unsafe grepvine_classify_text(bytes.address(0), bytes.count)
+            // Streams and Kryo's strings have other bytes, and base64 has letters of both cases.
+            if text.is_unescaped_ascii, unsafe !Serializer.mayHaveWritten(bytes),
+                unsafe !text.has_capital
+                    || Base64Run.candidate(in: bytes, from: 0, Base64Run.minWholeLength) == nil
+            {
+                self = .plain
+                return
+            }
+        }
+        self = unsafe Self(of: bytes)
+        guard self != .encoded, unsafe !bytes.isBinary else { return nil }
     }
 
     /// Returns false unless a value may be compressed, serialized or base64 as a whole.
