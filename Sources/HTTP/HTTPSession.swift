@@ -6,7 +6,7 @@ package import GrepvineTransport
 
 /// The server side of one HTTP connection. It does no I/O: it parses an input buffer, calls the
 /// node and fills an output buffer. Requests are handled one at a time.
-package struct HTTPSession {
+package final class HTTPSession {
     package let id: UInt64
     /// The remote end. The server sets it before the first input.
     package var origin = ConnectionOrigin(address: "")
@@ -61,7 +61,7 @@ package struct HTTPSession {
         !isClosing && (exchange?.needsInput ?? (hasPartialHead || unreadBody != nil))
     }
 
-    package mutating func receive(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
+    package func receive(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
         if caller == nil {
             caller = node.openCaller(origin, session: id)
             isAuthenticated = caller?.isAuthenticated == true
@@ -94,7 +94,7 @@ package struct HTTPSession {
     }
 
     /// Handles the node's response to request `number`. The server calls `receive` afterwards.
-    package mutating func deliver(
+    package func deliver(
         _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard let exchange = currentExchange(on: node), number > exchange.previousNumber else {
@@ -109,7 +109,7 @@ package struct HTTPSession {
 
     /// Makes the next response the last of the connection, because the node is shutting down. A
     /// stream of changes ends at once.
-    package mutating func drain(node: Node, output: inout IOBuffer) {
+    package func drain(node: Node, output: inout IOBuffer) {
         isDraining = true
         exchange?.isLast = true
         let text = "this node is shutting down; resume from the last cursor at another node"
@@ -117,7 +117,7 @@ package struct HTTPSession {
     }
 
     /// Ends the request in progress, and then the connection, if it is a stream of changes.
-    private mutating func interruptFeed(
+    private func interruptFeed(
         _ failure: GrepvineError, _ node: Node, _ output: inout IOBuffer
     ) {
         guard let exchange = currentExchange(on: node), exchange.isFeed else { return }
@@ -127,7 +127,7 @@ package struct HTTPSession {
     }
 
     /// Answers a request that arrives too slowly, and closes the connection.
-    package mutating func timeOut(node: Node, output: inout IOBuffer) {
+    package func timeOut(node: Node, output: inout IOBuffer) {
         let problem = HTTPProblem(408, "request-timeout", "the request arrived too slowly")
         if let exchange = currentExchange(on: node) {
             exchange.isLast = true
@@ -140,7 +140,7 @@ package struct HTTPSession {
     }
 
     /// Ends the request in progress, because the connection is closed.
-    package mutating func close(node: Node) {
+    package func close(node: Node) {
         isClosing = true
         guard let exchange = currentExchange(on: node) else { return }
         exchange.abandon(.disconnected)
@@ -153,7 +153,7 @@ package struct HTTPSession {
         return exchange
     }
 
-    private mutating func nextExchange(
+    private func nextExchange(
         _ input: inout IOBuffer, _ node: Node, _ output: inout IOBuffer
     ) -> HTTPExchange? {
         unreadBody?.discard(&input)
@@ -177,7 +177,7 @@ package struct HTTPSession {
     }
 
     /// Counts a request and returns its ID: the client's if that is safe to log and to echo.
-    private mutating func beginRequest(offeredID: String?, _ node: Node) -> String {
+    private func beginRequest(offeredID: String?, _ node: Node) -> String {
         requestCount += 1
         if let offered = offeredID?.utf8, (1...128).contains(offered.count),
             offered.allSatisfy({ (0x21...0x7e).contains($0) && !#""\"#.utf8.contains($0) })
@@ -190,7 +190,7 @@ package struct HTTPSession {
     }
 
     /// Answers a request whose head could not be read.
-    private mutating func refuse(_ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer) {
+    private func refuse(_ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer) {
         let id = beginRequest(offeredID: nil, node)
         let body = problem.document(requestID: id)
         output.appendHTTPHead(
@@ -205,7 +205,7 @@ package struct HTTPSession {
         isClosing = true
     }
 
-    private mutating func finish(_ exchange: HTTPExchange, _ node: Node) {
+    private func finish(_ exchange: HTTPExchange, _ node: Node) {
         exchange.call.releaseMemory()
         let call = exchange.call
         var record = HTTPRequestRecord(
@@ -232,7 +232,7 @@ package struct HTTPSession {
 /// Authentication.
 extension HTTPSession {
     /// Identifies the sender of a request. Returns false if the request must wait for a login.
-    private mutating func authenticate(
+    private func authenticate(
         _ call: inout HTTPCall, for route: HTTPRoute, _ node: Node
     ) throws(HTTPProblem) -> Bool {
         if case .open = route.permission { return true }
@@ -265,7 +265,7 @@ extension HTTPSession {
 
     /// Applies a change of the users and tokens. Returns false if the connection must close,
     /// because its credentials are no longer valid or a request in progress has other permissions.
-    package mutating func revalidate(node: Node, output: inout IOBuffer) -> Bool {
+    package func revalidate(node: Node, output: inout IOBuffer) -> Bool {
         var isValid = true
         if let exchange, exchange.call.caller.isAuthenticated {
             let permissions = exchange.call.caller.permissions

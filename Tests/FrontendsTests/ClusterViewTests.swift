@@ -60,7 +60,7 @@ final class ClusterModeFixture {
         metadata.respPort = respPort
         metadata.extra = extra
         metadata.clusterID = test.node.gossip.clusterID
-        var other = Membership(
+        let other = Membership(
             identity: MemberIdentity(id: Self.ids[index], bootEpoch: bootEpoch),
             name: "n\(index + 1)",
             address: GrepvineAddress(host: host, port: 7946), cluster: "grepvine",
@@ -100,10 +100,10 @@ final class ClusterModeFixture {
     private static let localAddress = GrepvineAddress(host: "10.0.0.1", port: 7946)
 
     private func with(
-        _ index: Int, _ act: (inout Membership, Instant, inout [GossipEffect]) -> Void
+        _ index: Int, _ act: (Membership, Instant, inout [GossipEffect]) -> Void
     ) {
         var effects: [GossipEffect] = []
-        act(&others[index].membership, test.now.instant, &effects)
+        act(others[index].membership, test.now.instant, &effects)
         for case .send(let bytes, let address) in effects where address == Self.localAddress {
             test.node.handle(.datagram(bytes, from: others[index].address), at: test.now)
         }

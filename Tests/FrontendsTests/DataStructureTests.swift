@@ -232,17 +232,17 @@ struct ReplyQueueTests {
         for (parts, size) in [(1024, 0), (8, 1 << 20)] {
             var queue = ReplyQueue()
             for _ in 0..<parts {
-                #expect(queue.hasCapacity)
+                #expect(queue.hasCapacity == true)
                 queue.append(.get, .two, size: size)
             }
-            #expect(!queue.hasCapacity)
+            #expect(queue.hasCapacity == false)
             // A result that was expected to be large turns out to be empty.
             let isAccepted = queue.receive(.abandoned, size: 0, 0)
             #expect(isAccepted && queue.hasCapacity == (size > 0))
             let count = queue.oldestCompletePartCount()
             #expect(count == 1)
             queue.remove(1)
-            #expect(queue.hasCapacity)
+            #expect(queue.hasCapacity == true)
         }
     }
 }

@@ -11,7 +11,7 @@ struct DirectClientTests {
     /// A client's RPC connection to a node, after the handshake.
     private final class Connection {
         let test = TestNode()
-        var session = RPCSession(id: 9, address: "test")
+        let session = RPCSession(id: 9, address: "test")
 
         init() {
             _ = send(.hello, HandshakeHello(role: .client, cluster: "", name: "test").encoded())

@@ -17,7 +17,7 @@ struct ProtocolVersionTests {
 
     /// Returns a client's session after its handshake.
     private func connect(upTo version: UInt16) -> RPCSession {
-        var session = RPCSession(id: 9, address: "test")
+        let session = RPCSession(id: 9, address: "test")
         let hello = HandshakeHello(protocols: 8...version, role: .client, cluster: "", name: "test")
         var input = IOBuffer()
         var output = IOBuffer()
@@ -44,7 +44,7 @@ struct ProtocolVersionTests {
 
     @Test("a client is told of a changed topology once, and not during a rebalance")
     func announcement() throws {
-        var session = connect(upTo: 9)
+        let session = connect(upTo: 9)
         func announced() -> Response? {
             var output = IOBuffer()
             _ = session.announceTopology(node: test.node, output: &output)

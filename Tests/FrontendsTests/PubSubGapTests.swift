@@ -13,12 +13,9 @@ import Testing
 struct PubSubGapTests {
     /// The subscriber is the cluster's client, on the first node. The second node is the master.
     private let cluster = ThreeNodeCluster()
-    /// The gossip of each node before it knows a peer.
-    private var initialGossip: [NodeID: Membership] = [:]
 
     /// A peer can be a master only if gossip knows it.
     init() {
-        for test in cluster.nodes { initialGossip[test.node.id] = test.node.context.gossip }
         for test in cluster.nodes { announcePeers(to: test) { _ in 0 } }
     }
 
@@ -30,7 +27,13 @@ struct PubSubGapTests {
                 id: $0.id, name: $0.name, address: $0.address,
                 state: MemberState(bootEpoch: bootEpoch($0.id), incarnation: 0, liveness: liveness))
         }
-        test.node.context.updateGossip { gossip, _ in gossip = initialGossip[test.node.id]! }
+        let context = test.node.context
+        let known = context.gossip
+        context.gossip = Membership(
+            identity: MemberIdentity(id: context.id, bootEpoch: context.bootEpoch),
+            name: context.configuration.name, address: context.configuration.address,
+            cluster: context.configuration.cluster, metadata: known.member(context.id)!.metadata,
+            configuration: known.configuration, seeds: [], seed: 1)
         test.node.context.updateGossip { $0.restoreMembers(updates, now: $1) }
     }
 

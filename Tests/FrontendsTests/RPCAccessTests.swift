@@ -182,7 +182,7 @@ struct RPCAccessTests {
         var header = FrameHeader(kind: FrameKind.hello.rawValue, requestID: 0)
         header.flags = .compressed
         input.appendFrame(header, body: [1])
-        var session = RPCSession(id: 3, address: "test")
+        let session = RPCSession(id: 3, address: "test")
         var output = IOBuffer()
         session.receive(&input, node: test.node, output: &output)
         #expect("\(test.effects)".contains("compressed frame before the handshake"))

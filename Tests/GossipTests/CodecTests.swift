@@ -106,7 +106,7 @@ struct CodecTests {
     @Test("every single corrupted byte is detected", .long, arguments: corpus)
     func corruption(_ datagram: GossipDatagram) {
         let wrapped = Self.envelope.wrap(Self.body(datagram))
-        var node = Self.node()
+        let node = Self.node()
         for index in wrapped.indices {
             for mask in [UInt8(0x01), 0x80, 0xff] {
                 var corrupted = wrapped
@@ -168,7 +168,7 @@ struct CodecTests {
     }
 
     static func node() -> Membership {
-        var node = Membership(
+        let node = Membership(
             identity: MemberIdentity(id: NodeID(high: 1, low: 1), bootEpoch: 1), name: "n",
             address: GrepvineAddress(host: "n", port: 1), cluster: "garden",
             metadata: MemberMetadata(),
@@ -188,7 +188,7 @@ struct CodecTests {
     @Test("fuzzed datagrams with valid checksums cause no crash or unbounded growth", .long)
     func fuzz() {
         var generator = SeededGenerator(seed: 99)
-        var node = Self.node()
+        let node = Self.node()
         var now = Instant.start
         var effects: [GossipEffect] = []
         for _ in 0..<Self.rounds {
@@ -238,7 +238,7 @@ struct CodecTests {
     @Test("fuzzed stream messages cause no crash or unbounded growth", .long)
     func streamFuzz() {
         var generator = SeededGenerator(seed: 7)
-        var node = Self.node()
+        let node = Self.node()
         var now = Instant.start
         var effects: [GossipEffect] = []
         for _ in 0..<Self.rounds {

@@ -82,7 +82,7 @@ extension TestNetwork {
         metadata: MemberMetadata = Self.metadata, identity: Int? = nil,
         remembered: [MembershipUpdate] = []
     ) {
-        var node = Membership(
+        let node = Membership(
             identity: MemberIdentity(id: Self.id(identity ?? index), bootEpoch: bootEpoch),
             name: "node\(index)", address: Self.address(index), cluster: cluster,
             metadata: metadata, configuration: configuration,
@@ -103,11 +103,11 @@ extension TestNetwork {
     }
 
     mutating func with(
-        _ index: Int, _ body: (inout Membership, Instant, inout [GossipEffect]) -> Void
+        _ index: Int, _ body: (Membership, Instant, inout [GossipEffect]) -> Void
     ) {
-        guard var node = nodes.removeValue(forKey: index) else { return }
+        guard let node = nodes.removeValue(forKey: index) else { return }
         var produced: [GossipEffect] = []
-        body(&node, now, &produced)
+        body(node, now, &produced)
         nodes[index] = node
         if !paused.contains(index) { wakes[index] = node.nextWake }
         for effect in produced { perform(effect, of: index) }

@@ -147,9 +147,10 @@ private final class JobScenario {
     /// machine. If a peer holds the round's promise, the document is rewritten.
     func crashWorkerDuringPaxos() throws -> Int {
         func hasRound(_ machine: SimulatedMachine) -> Bool {
-            guard let proposer = machine.process?.node.atomicCommands.proposer, proposer.count > 0
-            else { return false }
-            return proposer.queues.running.contains { queue in
+            guard let node = machine.process?.node, node.atomicCommands.proposer.count > 0 else {
+                return false
+            }
+            return node.atomicCommands.proposer.queues.running.contains { queue in
                 let round = queue.round
                 guard round.ballot != nil, round.base != nil || !round.isAccepting,
                     case .client = round.batch[0].requester

@@ -129,7 +129,7 @@ package final class Node {
         recovery = ReplicaRecovery(previousBootDeadline: previousBootDeadline)
         register = TopologyRegister(previousBootDeadline: previousBootDeadline)
         let firstID = generator.next() >> 8
-        var gossip = Membership(
+        let gossip = Membership(
             identity: MemberIdentity(id: state.id, bootEpoch: state.bootEpoch),
             name: configuration.name, address: configuration.address,
             cluster: configuration.cluster, metadata: MemberMetadata(),
@@ -566,9 +566,9 @@ extension Node {
 /// Connects the membership protocol to the rest of the node.
 extension Node {
     /// Runs one step of the membership state machine and applies its effects.
-    func stepGossip(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
+    func stepGossip(_ step: (Membership, Instant, inout [GossipEffect]) -> Void) {
         var effects: [GossipEffect] = []
-        context.updateGossip { step(&$0, $1, &effects) }
+        context.updateGossip { step($0, $1, &effects) }
         var changed = false
         var hasSeenStranger = false
         for effect in effects {
@@ -689,7 +689,8 @@ extension Node {
             // If that cluster disappears, a node without seeds of its own continues alone.
             if seeds.isEmpty { $0.expectedNodes = 1 }
         }
-        (access, tracker) = (AccessControl(), KeyTracker())
+        access = AccessControl()
+        tracker = KeyTracker()
         let next = restarting(as: PersistedNodeState(id: id, bootEpoch: context.bootEpoch + 1))
         next.context.reconfigure { $0.seeds = seeds }
         next.formation.temporarySeeds = added
@@ -714,7 +715,9 @@ extension Node {
             configuration: configuration, state: state, seed: formation.generator.next(),
             now: context.now, segmentLog: replica.store.segmentLog)
         next.replica.inheritFiles(retired)
-        (next.access, next.tracker, next.pubSub) = (access, tracker, pubSub)
+        next.access = access
+        swap(&next.tracker, &tracker)
+        next.pubSub = pubSub
         next.effects = effects + next.effects
         (next.context.metrics, next.gossipFilter) = (context.metrics, gossipFilter)
         next.context.slice.clock = context.slice.clock

@@ -7,7 +7,7 @@ package import GrepvineTransport
 
 /// The server side of one RPC connection: a handshake, then either client requests or frames from a
 /// peer. It does no I/O: it parses an input buffer, calls the node and fills an output buffer.
-package struct RPCSession {
+package final class RPCSession {
     package enum State: Hashable, Sendable {
         case handshake
         case client
@@ -56,7 +56,7 @@ package struct RPCSession {
     private var authorization: RPCAuthorization
     /// The allowed items of the current batch frame, if it has paused and some were refused.
     private var allowedItems: [UInt8]?
-    private var decoder = FrameDecoder(limit: Self.maxHelloSize)
+    private var decoder = FrameDecoder(limit: RPCSession.maxHelloSize)
     /// Created on demand for the first compressed body.
     private var decompressor: BodyDecompressor?
 
@@ -83,7 +83,7 @@ package struct RPCSession {
     }
 
     /// Applies a change of the users and tokens. Returns false if the connection must close.
-    package mutating func revalidate(node: Node) -> Bool {
+    package func revalidate(node: Node) -> Bool {
         guard !authorization.revalidate(node: node) else { return true }
         state = .closing
         return false
@@ -102,7 +102,7 @@ package struct RPCSession {
     package var memory: SessionMemory { SessionMemory(requests: pending.frameBytes) }
 
     /// Frees the memory that a client's earlier requests have needed.
-    package mutating func shrink() {
+    package func shrink() {
         guard state == .client else { return }
         decompressor = nil
         pending.releaseSpareCapacity()
@@ -112,7 +112,7 @@ package struct RPCSession {
     ///
     /// - Parameter canDefer: Whether frames may stay in `input` until their cold values are loaded
     ///   from disk.
-    package mutating func receive(
+    package func receive(
         _ input: inout IOBuffer, node: Node, output: inout IOBuffer, canDefer: Bool = true
     ) {
         // Direct writes reach the store without `Node.handle`.
@@ -152,7 +152,7 @@ package struct RPCSession {
 
     /// Scans the upcoming read frames for cold values, so that the disk can load them in one batch.
     /// Returns true if the session must wait for them.
-    private mutating func startColdValueWait(
+    private func startColdValueWait(
         _ input: UnsafeMutableRawBufferPointer, _ node: Node
     ) -> Bool {
         checkedFrames -= 1
@@ -192,7 +192,7 @@ package struct RPCSession {
 
     private static let maxLookahead = 64
 
-    private mutating func handleFrame(
+    private func handleFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         guard !header.flags.contains(.compressed) else {
@@ -222,13 +222,13 @@ package struct RPCSession {
         }
     }
 
-    private mutating func close(invalidFrame reason: String, _ node: Node) {
+    private func close(invalidFrame reason: String, _ node: Node) {
         node.context.record(invalidFrame: reason, from: address)
         state = .closing
     }
 
     /// Serves the items of a frame that a restricted client may send.
-    private mutating func screenReplicaRequest(
+    private func screenReplicaRequest(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         // A frame that has paused was screened when it began.
@@ -249,7 +249,7 @@ package struct RPCSession {
         if repliedItems == 0, directRead == nil { allowedItems = nil }
     }
 
-    private mutating func handleReplicaRequest(
+    private func handleReplicaRequest(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         guard header.kind != FrameKind.missedWrite.rawValue else {
@@ -277,21 +277,21 @@ package struct RPCSession {
     private var directReads: MemoryHolder { MemoryHolder(.replies, session: id, number: 1) }
 
     /// Handles `NodeEffect.resume`.
-    package mutating func resume(_ budget: MemoryBudget) {
+    package func resume(_ budget: MemoryBudget) {
         if directRead == .waiting, !budget.isWaiting(directReads) { directRead = .granted }
     }
 
     /// Returns false if the peer has restarted since the handshake. Late frames from its previous
     /// boot must be dropped, because they could invalidate what this replica has already reported
     /// to the recovering peer (rule R5). The same holds if this node has turned to another cluster.
-    private mutating func isCurrentBoot(_ peer: NodeID, _ node: Node) -> Bool {
+    private func isCurrentBoot(_ peer: NodeID, _ node: Node) -> Bool {
         guard peerBoot.seen != node.context.peers.bootsSeen else { return true }
         guard node.context.peers.isCurrentCluster(handshake: peerBoot.seen) else { return false }
         peerBoot.seen = node.context.peers.bootsSeen
         return node.context.peers.isCurrentBoot(peerBoot.bootEpoch, of: peer)
     }
 
-    private mutating func handleCompressedFrame(
+    private func handleCompressedFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         let decompressor = self.decompressor ?? BodyDecompressor()
@@ -322,7 +322,7 @@ package struct RPCSession {
         }
     }
 
-    private mutating func handleHello(
+    private func handleHello(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         guard let hello = try? HandshakeHello(decoding: body) else {
@@ -348,13 +348,13 @@ package struct RPCSession {
         }
     }
 
-    private mutating func reject(_ rejection: GrepvineError, _ id: UInt64, output: inout IOBuffer) {
+    private func reject(_ rejection: GrepvineError, _ id: UInt64, output: inout IOBuffer) {
         let reply = FrameHeader(kind: FrameKind.rejected.rawValue, requestID: id)
         output.appendFrame(reply, body: rejection.encoded())
         state = .closing
     }
 
-    private mutating func handleRequest(
+    private func handleRequest(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node, output: inout IOBuffer
     ) {
         let id = RequestID(session: self.id, number: header.requestID)
@@ -417,7 +417,7 @@ package struct RPCSession {
     }
 
     /// Writes the response to request `number` and releases what the request held.
-    package mutating func deliver(
+    package func deliver(
         _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard !authorization.login.isPending else { return authorization.login.receive(response) }
@@ -433,7 +433,7 @@ package struct RPCSession {
     /// Sends a client the topology, as the response to request 0, if it has changed and no
     /// rebalance is in progress. An idle client would otherwise never learn of new members, and
     /// could not find the cluster once the old ones have left. Returns whether it sent anything.
-    package mutating func announceTopology(node: Node, output: inout IOBuffer) -> Bool {
+    package func announceTopology(node: Node, output: inout IOBuffer) -> Bool {
         guard state == .client, let topology = node.context.topology,
             topology.epoch > announcedEpoch, topology.plan == nil
         else { return false }

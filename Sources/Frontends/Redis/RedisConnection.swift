@@ -1243,7 +1243,7 @@ extension RedisConnection {
     private var isInsideReply: Bool { pendingCommand?.sentCount ?? 0 > 0 }
 
     private var isExecRunning: Bool {
-        if case .exec = queue.barrier.flatMap(queue.waiting)?.format { true } else { false }
+        if case .exec = queue.barrier.flatMap({ queue.waiting($0) })?.format { true } else { false }
     }
 
     /// Sends a Pub/Sub message, after the replies to all earlier commands.

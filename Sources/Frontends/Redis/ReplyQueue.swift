@@ -9,7 +9,8 @@ import GrepvineTransport
 ///
 /// A command has one part per request, usually one per key. Parts are numbered consecutively, and a
 /// part's number identifies its request. A part takes one result, and leaves only from the front.
-struct ReplyQueue {
+struct ReplyQueue: ~Copyable {
+    private let inPlace = InPlace()
     /// Selects the commands whose replies are discarded (CLIENT REPLY).
     enum Mode {
         case on, off

@@ -13,7 +13,7 @@ package import GrepvineDistCore
 ///
 /// There are no timer handles: the caller calls `wake` at or after `nextWake`. An early or repeated
 /// call does nothing. A late call is treated as a pause of this node and is not held against peers.
-package struct Membership: Sendable {
+package final class Membership {
     package let id: NodeID
     package let configuration: GossipConfiguration
     /// The cluster with which this node gossips: that of its topology, or one that it is joining.
@@ -113,7 +113,7 @@ package struct Membership: Sendable {
     }
 
     /// Contacts the seeds and starts probing.
-    package mutating func start(now: Instant, into effects: inout [GossipEffect]) {
+    package func start(now: Instant, into effects: inout [GossipEffect]) {
         defer { flush(into: &effects) }
         precondition(!hasStarted, "membership was already started")
         hasStarted = true
@@ -127,7 +127,7 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    package mutating func wake(now: Instant, into effects: inout [GossipEffect]) {
+    package func wake(now: Instant, into effects: inout [GossipEffect]) {
         defer { flush(into: &effects) }
         guard hasStarted, now >= nextWake else { return }
         compensateForPause(now: now)
@@ -144,7 +144,7 @@ package struct Membership: Sendable {
 
     /// Replaces this node's metadata and gossips it. Does nothing if the metadata is unchanged. A
     /// new cluster ID keeps the member table, as its founders and the members of a fork need.
-    package mutating func update(metadata: MemberMetadata, now: Instant) {
+    package func update(metadata: MemberMetadata, now: Instant) {
         guard metadata != localMember.versionedMetadata.metadata else { return }
         if metadata.clusterID != NodeID.none { clusterID = metadata.clusterID }
         updateSelf {
@@ -157,7 +157,7 @@ package struct Membership: Sendable {
 
     /// Sets whether this node can accept and serve connections. While it cannot, its acks say so
     /// and it does not refute suspicions (rule S4).
-    package mutating func update(isHealthy: Bool, now: Instant) {
+    package func update(isHealthy: Bool, now: Instant) {
         guard isHealthy != self.isHealthy else { return }
         self.isHealthy = isHealthy
         if isHealthy && !hasLeft { refute(localMember.state.incarnation) }
@@ -167,7 +167,7 @@ package struct Membership: Sendable {
     /// Announces that this node is leaving the cluster permanently. It notifies every live member
     /// directly, because the process may exit now, and so may the members that would relay that.
     /// Gossip continues until `isDrained`.
-    package mutating func leave(now: Instant, into effects: inout [GossipEffect]) {
+    package func leave(now: Instant, into effects: inout [GossipEffect]) {
         defer { flush(into: &effects) }
         guard !hasLeft else { return }
         updateSelf {
@@ -184,7 +184,7 @@ package struct Membership: Sendable {
     /// Reports local evidence that a member has failed, such as a refused connection or a failed
     /// RPC. The member is probed immediately, both directly and indirectly, and is suspected if the
     /// probe fails (rule S4).
-    package mutating func reportUnreachable(
+    package func reportUnreachable(
         _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
     ) {
         defer { flush(into: &effects) }
@@ -194,7 +194,7 @@ package struct Membership: Sendable {
     }
 
     /// Sets the members that are never removed from the table: those of the topology (rule S3).
-    package mutating func pin(_ ids: [NodeID]) {
+    package func pin(_ ids: [NodeID]) {
         pinned = Set(ids)
         for index in table.peers.indices {
             let isPinned = pinned.contains(table.peers[index].id)
@@ -205,7 +205,7 @@ package struct Membership: Sendable {
     /// Adds members known from before startup, such as those of a persisted topology. Boot epoch 0
     /// marks a member that has not been seen since startup: it is contacted promptly, and any
     /// update about it replaces the entry. No events are emitted and nothing is gossiped.
-    package mutating func restoreMembers(_ updates: [MembershipUpdate], now: Instant) {
+    package func restoreMembers(_ updates: [MembershipUpdate], now: Instant) {
         for (position, update) in updates.enumerated()
         where update.id != id && table.index(of: update.id) == nil {
             guard table.peers.count < configuration.maxMembers else { return }
@@ -222,7 +222,7 @@ package struct Membership: Sendable {
     /// Switches this node to a new boot epoch. The new epoch is either higher than the one that
     /// peers know (after `GossipEffect.bootEpochBehind`), or lower than a current one that peers
     /// reject as implausibly high.
-    package mutating func adopt(bootEpoch: UInt64, now: Instant) {
+    package func adopt(bootEpoch: UInt64, now: Instant) {
         precondition(
             bootEpoch != localMember.state.bootEpoch && bootEpoch < GossipLimit.maxCounter,
             "cannot change boot epoch from \(localMember.state.bootEpoch) to \(bootEpoch)")
@@ -240,7 +240,7 @@ package struct Membership: Sendable {
     /// Broadcasts a payload of at most `GossipLimit.maxBroadcastSize` bytes to all live members,
     /// best effort. It replaces this node's previous broadcast of the same kind wherever that is
     /// still queued.
-    package mutating func broadcast(_ kind: BroadcastKind, _ payload: [UInt8], now: Instant) {
+    package func broadcast(_ kind: BroadcastKind, _ payload: [UInt8], now: Instant) {
         precondition(
             payload.count <= GossipLimit.maxBroadcastSize,
             "broadcast payload is too large: \(payload.count) bytes")
@@ -251,12 +251,12 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    mutating func flush(into effects: inout [GossipEffect]) {
+    func flush(into effects: inout [GossipEffect]) {
         effects += pending
         pending = []
     }
 
-    mutating func insert(_ peer: MemberRecord) {
+    func insert(_ peer: MemberRecord) {
         var peer = peer
         peer.isPinned = pinned.contains(peer.id)
         table.insert(peer)
@@ -264,7 +264,7 @@ package struct Membership: Sendable {
 
     /// Recomputes `nextWake`, never earlier than `now` even if a new deadline is already in the
     /// past. A late wake therefore always means that the caller was late.
-    private mutating func schedule(now: Instant) {
+    private func schedule(now: Instant) {
         guard hasStarted else { return }
         if firstContact == nil, !isIsolated { firstContact = now }
         compensateForPause(now: now)
@@ -330,13 +330,13 @@ package struct Membership: Sendable {
         return index
     }
 
-    private mutating func updateSelf(_ change: (inout MemberRecord) -> Void) {
+    private func updateSelf(_ change: (inout MemberRecord) -> Void) {
         table.update(localIndex, change)
     }
 
     /// Returns the earliest pending deadline. It is derived from the current state, so no timer has
     /// to be set or cancelled.
-    private mutating func earliestWake() -> Instant {
+    private func earliestWake() -> Instant {
         var wake = Instant.distantFuture
         if !isDrained && !isIsolated { wake = min(wake, nextGossip) }
         guard !hasLeft else { return wake }
@@ -350,18 +350,16 @@ package struct Membership: Sendable {
 
     /// The earliest deadline of any suspect, dead or departed member, cached per table revision.
     private var nextMemberDeadline: Instant {
-        mutating get {
-            if let cachedMemberDeadline, cachedMemberDeadline.revision == table.revision {
-                return cachedMemberDeadline.at
-            }
-            var first = Instant.distantFuture
-            for id in table.nonAlive {
-                guard let index = table.index(of: id) else { continue }
-                first = min(first, deadline(at: index))
-            }
-            cachedMemberDeadline = (table.revision, first)
-            return first
+        if let cachedMemberDeadline, cachedMemberDeadline.revision == table.revision {
+            return cachedMemberDeadline.at
         }
+        var first = Instant.distantFuture
+        for id in table.nonAlive {
+            guard let index = table.index(of: id) else { continue }
+            first = min(first, deadline(at: index))
+        }
+        cachedMemberDeadline = (table.revision, first)
+        return first
     }
 
     private func deadline(at index: Int) -> Instant {
@@ -386,7 +384,7 @@ package struct Membership: Sendable {
     /// Handles the member deadlines that have passed: declares timed-out suspects dead, probes dead
     /// members, and removes dead or departed members whose retention time is over, unless they are
     /// in the topology.
-    private mutating func handleMemberDeadlines(now: Instant) {
+    private func handleMemberDeadlines(now: Instant) {
         for id in table.nonAlive {
             guard let index = table.index(of: id), deadline(at: index) <= now else { continue }
             let liveness = table.peers[index].liveness
@@ -419,14 +417,14 @@ package struct Membership: Sendable {
     }
 
     /// Records that a timer of this node has fired `delay` after it was due.
-    package mutating func recordSchedulingDelay(_ delay: Duration, now: Instant) {
+    package func recordSchedulingDelay(_ delay: Duration, now: Instant) {
         let before = schedulingDelay.longest
         schedulingDelay.record(delay, at: now)
         if schedulingDelay.longest != before { reschedule(now: now) }
     }
 
     /// Recomputes the deadlines after the grace period of any member has changed.
-    private mutating func reschedule(now: Instant) {
+    private func reschedule(now: Instant) {
         cachedMemberDeadline = nil
         schedule(now: now)
     }
@@ -434,7 +432,7 @@ package struct Membership: Sendable {
     /// Detects that this process was paused, from a call that comes more than one probe timeout
     /// after `nextWake`. Probe and suspicion deadlines are then extended by the pause, so that
     /// peers are not blamed for it.
-    private mutating func compensateForPause(now: Instant) {
+    private func compensateForPause(now: Instant) {
         let pause = now - nextWake
         guard pause > configuration.probeTimeout else { return }
         statistics.pauses += 1
@@ -449,7 +447,7 @@ package struct Membership: Sendable {
 
     /// Frees an entry of the member table by removing the member that has been dead or departed the
     /// longest, sparing members of the topology. Returns false if there is none to remove.
-    private mutating func evictDeadMember() -> Bool {
+    private func evictDeadMember() -> Bool {
         let oldest = table.nonAlive.compactMap { table[$0] }.filter {
             !$0.liveness.isLive && $0.id != id && !$0.isPinned
         }
@@ -459,7 +457,7 @@ package struct Membership: Sendable {
         return true
     }
 
-    private mutating func remove(_ id: NodeID) {
+    private func remove(_ id: NodeID) {
         guard let index = table.index(of: id) else { invariantFailure("\(id) is not a member") }
         invariant(
             id != self.id && !pinned.contains(id) && !table.peers[index].liveness.isLive,
@@ -471,7 +469,7 @@ package struct Membership: Sendable {
 
     /// Starts the periodic probe if it is due: one member per probe interval, scaled by the local
     /// health multiplier.
-    private mutating func probeNext(now: Instant) {
+    private func probeNext(now: Instant) {
         guard probing.next <= now else { return }
         let interval = health.scaled(configuration.probeInterval)
         probing.next = now + interval
@@ -485,7 +483,7 @@ package struct Membership: Sendable {
 
     /// Probes a member directly and indirectly at the same time, because there is already evidence
     /// that it has failed.
-    private mutating func probeImmediately(_ target: NodeID, now: Instant) {
+    private func probeImmediately(_ target: NodeID, now: Instant) {
         guard target != id, let peer = table[target], peer.liveness.isLive,
             !probing.isInFlight(for: target)
         else { return }
@@ -498,7 +496,7 @@ package struct Membership: Sendable {
     /// Probes a newly suspected member, with a probability chosen so that only a few nodes do so
     /// (all of them in a small cluster). A real crash is then confirmed quickly, while a false
     /// suspicion stays unconfirmed.
-    private mutating func probeToConfirm(_ suspect: NodeID, now: Instant) {
+    private func probeToConfirm(_ suspect: NodeID, now: Instant) {
         guard configuration.lifeguard.contains(.suspicion), let peer = table[suspect],
             peer.suspicion?.accusers.contains(id) == false,
             Int.random(in: 0..<max(1, table.aliveCount), using: &random) < GossipLimit.maxAccusers
@@ -506,7 +504,7 @@ package struct Membership: Sendable {
         probeImmediately(suspect, now: now)
     }
 
-    private mutating func startProbe(
+    private func startProbe(
         _ target: NodeID, now: Instant, indirectAfter: Duration, deadlineAfter: Duration
     ) {
         let probe = Probe(
@@ -523,7 +521,7 @@ package struct Membership: Sendable {
     /// For each probe whose direct ping has timed out, sends ping requests to a few members and a
     /// fallback probe over the target's TCP stream. A healthy ack on either path completes the
     /// probe.
-    private mutating func sendIndirectProbes(now: Instant) {
+    private func sendIndirectProbes(now: Instant) {
         for probe in probing.takeDueForIndirect(by: now) {
             let intermediaries = randomPeers(GossipConfiguration.indirectProbes) {
                 $0.liveness == .alive && $0.id != probe.target
@@ -542,7 +540,7 @@ package struct Membership: Sendable {
 
     /// Handles probe timeouts: starts indirect probes, sends nacks that are due, and suspects the
     /// targets of probes that reached their deadline.
-    private mutating func handleProbeTimeouts(now: Instant) {
+    private func handleProbeTimeouts(now: Instant) {
         sendIndirectProbes(now: now)
         for relay in probing.takeDueForNack(by: now) {
             sendBare(.nack(nonce: relay.originNonce), to: relay.origin, limit: relay.limit)
@@ -556,19 +554,19 @@ package struct Membership: Sendable {
         }
     }
 
-    private mutating func adjustLocalHealth(_ change: Int) {
+    private func adjustLocalHealth(_ change: Int) {
         if configuration.lifeguard.contains(.probe) { health.adjust(change) }
     }
 
     /// Completes a probe on an ack that arrived directly, through an intermediary or over TCP. An
     /// ack that says the member cannot serve connections is ignored, so the probe times out (rule
     /// S4).
-    private mutating func completeProbe(_ nonce: UInt64, isHealthy: Bool) {
+    private func completeProbe(_ nonce: UInt64, isHealthy: Bool) {
         guard isHealthy, probing.complete(nonce) else { return }
         adjustLocalHealth(-1)
     }
 
-    private mutating func markSuspect(_ target: NodeID, now: Instant) {
+    private func markSuspect(_ target: NodeID, now: Instant) {
         guard let index = table.index(of: target), table.peers[index].liveness.isLive
         else { return }
         var update = table.peers[index].makeUpdate(withMetadata: false)
@@ -581,7 +579,7 @@ package struct Membership: Sendable {
     /// Gossips all suspicions again if there are several, starting with an alive member. The failed
     /// members may have received every transmission, which would leave a suspicion unconfirmed
     /// until its maximum timeout.
-    private mutating func repeatSuspicions() {
+    private func repeatSuspicions() {
         let suspects = table.nonAlive.filter { table.liveness(of: $0) == .suspect }
         guard suspects.count > 1, let peer = randomPeers(1, where: { $0.liveness == .alive }).first
         else { return }
@@ -595,7 +593,7 @@ package struct Membership: Sendable {
 
     /// Probes a dead member. The ping carries the dead state, so a member that is running can
     /// refute it (rule S3).
-    private mutating func probeDead(at index: Int, now: Instant) {
+    private func probeDead(at index: Int, now: Instant) {
         var retry = table.peers[index].retry
         // An open TCP connection shows that the dead member's host is up, so keep probing often:
         // the member may only be paused or unreachable from this node.
@@ -610,7 +608,7 @@ package struct Membership: Sendable {
     /// Pings a dead member. A member known only from the stored topology (boot epoch 0) has nothing
     /// to refute. It is instead sent a request for its member table, starting at its own id, which
     /// introduces the two nodes to each other.
-    private mutating func contactDeadMember(_ peer: MemberRecord) {
+    private func contactDeadMember(_ peer: MemberRecord) {
         guard peer.state.bootEpoch > 0 else {
             return pull(after: peer.id.predecessor, .deadMember(peer.id), from: peer.address)
         }
@@ -619,7 +617,7 @@ package struct Membership: Sendable {
         send(pingMessage(nonce, peer.id), to: peer, atLeast: summarySize)
     }
 
-    mutating func handlePing(
+    func handlePing(
         _ nonce: UInt64, _ target: NodeID, _ digest: UInt64, _ origin: PacketOrigin, now: Instant
     ) {
         guard target == id else { return }
@@ -632,13 +630,13 @@ package struct Membership: Sendable {
     }
 
     /// Forwards an ack to the member that requested the indirect probe, if there is one.
-    mutating func relayAck(_ nonce: UInt64, isHealthy: Bool) {
+    func relayAck(_ nonce: UInt64, isHealthy: Bool) {
         guard let relay = probing.takeRelay(nonce) else { return }
         let reply = GossipMessage.relayedAck(nonce: relay.originNonce, healthy: isHealthy)
         sendBare(reply, to: relay.origin, limit: relay.limit)
     }
 
-    mutating func handleAck(
+    func handleAck(
         _ nonce: UInt64, _ digest: UInt64, _ healthy: Bool, _ origin: PacketOrigin, now: Instant
     ) {
         relayAck(nonce, isHealthy: healthy)
@@ -656,7 +654,7 @@ package struct Membership: Sendable {
     /// Pings `target` on behalf of a live member; unknown requesters and targets are ignored. To
     /// prevent amplification attacks, a request from an unverified address may cause at most its
     /// own size in traffic: half for the ping, and a quarter each for a nack and a late ack.
-    private mutating func handlePingRequest(
+    private func handlePingRequest(
         _ nonce: UInt64, _ target: NodeID, _ origin: PacketOrigin, now: Instant
     ) {
         guard table.liveness(of: origin.id)?.isLive == true, target != id,
@@ -680,7 +678,7 @@ package struct Membership: Sendable {
     /// listed as dead there is only suspected here, and so is any member to which this node is
     /// connected. Otherwise, when a network partition heals, each side would declare the other
     /// side's live members dead. A crashed process has no connection, so it is detected as quickly.
-    private mutating func apply(
+    private func apply(
         _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant
     ) {
         guard update.id != id else {
@@ -719,7 +717,7 @@ package struct Membership: Sendable {
 
     /// Merges an update into a known member. The results of this node's own failure detector are
     /// also applied this way.
-    mutating func merge(_ update: MembershipUpdate, at index: Int, now: Instant) {
+    func merge(_ update: MembershipUpdate, at index: Int, now: Instant) {
         invariant(update.id != id, rule: "S1", "a node merges a peer's update about itself")
         let (old, known) = (table.peers[index].liveness, table.peers[index].state)
         var merge = MemberChange()
@@ -742,7 +740,7 @@ package struct Membership: Sendable {
 
     /// Adds an unknown member to the table, even if the update says that it is suspect or dead
     /// (rule S2).
-    private mutating func addMember(
+    private func addMember(
         _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant
     ) {
         guard update.state.incarnation <= GossipLimit.maxIncarnationJump else {
@@ -772,7 +770,7 @@ package struct Membership: Sendable {
 
     /// Starts, confirms or clears the member's suspicion to match its state. Returns true if an
     /// existing suspicion gained an accuser.
-    private mutating func updateSuspicion(
+    private func updateSuspicion(
         _ update: MembershipUpdate, at index: Int, isNew: Bool, now: Instant
     ) -> Bool {
         let peer = table.peers[index]
@@ -794,7 +792,7 @@ package struct Membership: Sendable {
         return isConfirmed
     }
 
-    private mutating func handleLivenessChange(
+    private func handleLivenessChange(
         _ index: Int, changedFrom old: MemberStatus.Liveness, now: Instant
     ) {
         let peer = table.peers[index]
@@ -808,7 +806,7 @@ package struct Membership: Sendable {
         if peer.liveness.isLive && !old.isLive { probing.add(peer.id, &random) }
     }
 
-    private mutating func emitEvents(_ merge: MemberChange, _ index: Int) {
+    private func emitEvents(_ merge: MemberChange, _ index: Int) {
         let member = view(table.peers[index])
         if let kind = merge.event {
             pending.append(.changed(MemberEvent(kind: kind, member: member)))
@@ -820,12 +818,12 @@ package struct Membership: Sendable {
 
     /// Queues an update for gossip and resets the state sync backoff, because other members' tables
     /// may now differ from this one.
-    private mutating func disseminate(_ id: NodeID, _ kind: UpdateTopic.Kind) {
+    private func disseminate(_ id: NodeID, _ kind: UpdateTopic.Kind) {
         dissemination.enqueue(id, kind)
         pulls.syncDelay = configuration.probeInterval
     }
 
-    private mutating func rejectImplausible(_ update: MembershipUpdate, from origin: PacketOrigin) {
+    private func rejectImplausible(_ update: MembershipUpdate, from origin: PacketOrigin) {
         pending.append(
             .rejected(
                 .implausible(
@@ -834,7 +832,7 @@ package struct Membership: Sendable {
 
     /// Handles an update about this node. A suspect, dead or left state at or above the node's
     /// current incarnation is refuted with a higher incarnation.
-    private mutating func applyUpdateAboutSelf(
+    private func applyUpdateAboutSelf(
         _ update: MembershipUpdate, from origin: PacketOrigin, now: Instant
     ) {
         guard !hasLeft else { return }
@@ -884,7 +882,7 @@ package struct Membership: Sendable {
 
     /// Requests a new boot epoch, which restarts this node's incarnation and metadata version, if
     /// peers have pushed either counter close to the limit at which other nodes reject it.
-    private mutating func requestNewBootEpochIfNeeded() {
+    private func requestNewBootEpochIfNeeded() {
         guard
             localMember.state.incarnation > GossipLimit.maxIncarnationJump / 2
                 || localMember.versionedMetadata.version > GossipLimit.maxCounter / 2
@@ -894,7 +892,7 @@ package struct Membership: Sendable {
 
     /// Refutes a suspicion by raising this node's incarnation above the given one. Does nothing
     /// while this node cannot serve connections (rule S4).
-    private mutating func refute(_ incarnation: UInt64) {
+    private func refute(_ incarnation: UInt64) {
         guard isHealthy else { return }
         updateSelf { $0.state.incarnation = max($0.state.incarnation, incarnation) + 1 }
         disseminate(id, .state)
@@ -902,7 +900,7 @@ package struct Membership: Sendable {
 
     /// Handles one raw datagram from the socket. Safe for arbitrary input: malformed bytes are
     /// counted and rejected.
-    package mutating func receive(
+    package func receive(
         _ bytes: [UInt8], from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
@@ -929,7 +927,7 @@ package struct Membership: Sendable {
 
     /// Reports a datagram with another cluster name and sends a rejection so that the sender can log it
     /// too. A rejection is never replied to, and is never larger than the datagram that caused it.
-    private mutating func rejectOtherCluster(
+    private func rejectOtherCluster(
         _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: GrepvineAddress
     ) {
         statistics.wrongCluster += 1
@@ -939,7 +937,7 @@ package struct Membership: Sendable {
         sendBare(.reject, to: source, limit: size)
     }
 
-    mutating func receive(_ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant) {
+    func receive(_ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant) {
         guard datagram.clusterID == clusterID else {
             receiveFromStranger(datagram, origin, now: now)
             return
@@ -965,7 +963,7 @@ package struct Membership: Sendable {
     }
 
     /// Tells the caller where a member is whose host name may not resolve, or not to this address.
-    private mutating func recordSource(_ source: GrepvineAddress, of sender: MemberIdentity) {
+    private func recordSource(_ source: GrepvineAddress, of sender: MemberIdentity) {
         guard let index = table.index(of: sender.id), table.peers[index].source != source,
             table.peers[index].state.bootEpoch == sender.bootEpoch,
             !table.peers[index].address.isLiteral
@@ -974,7 +972,7 @@ package struct Membership: Sendable {
         pending.append(.sourceChanged(of: table.peers[index].address, to: source))
     }
 
-    private mutating func dispatch(_ message: GossipMessage, _ origin: PacketOrigin, now: Instant) {
+    private func dispatch(_ message: GossipMessage, _ origin: PacketOrigin, now: Instant) {
         switch message {
         case .ping(let nonce, let target, let digest):
             handlePing(nonce, target, digest, origin, now: now)
@@ -992,7 +990,7 @@ package struct Membership: Sendable {
         }
     }
 
-    private mutating func apply(_ broadcast: GossipBroadcast) {
+    private func apply(_ broadcast: GossipBroadcast) {
         // Accept broadcasts only from known members, so that unknown senders cannot make this node
         // allocate state.
         guard broadcast.origin.id != id, table.index(of: broadcast.origin.id) != nil,
@@ -1004,7 +1002,7 @@ package struct Membership: Sendable {
 
     /// Handles a datagram that the caller has already decrypted. `size` is its size on the wire,
     /// which limits any reply to an unverified source (rule S6).
-    package mutating func receive(
+    package func receive(
         _ datagram: GossipDatagram, size: Int, from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
@@ -1033,14 +1031,14 @@ package struct Membership: Sendable {
     }
 
     /// Sends a message with no piggybacked updates or broadcasts.
-    private mutating func sendBare(
+    private func sendBare(
         _ message: GossipMessage, to address: GrepvineAddress, limit: Int
     ) {
         emit(envelope.wrap(body(message)), message, to: address, limit: limit)
     }
 
     /// Sends a datagram, unless it exceeds `limit` bytes.
-    private mutating func emit(
+    private func emit(
         _ datagram: [UInt8], _ message: GossipMessage, to address: GrepvineAddress, limit: Int
     ) {
         guard datagram.count <= limit else { return }
@@ -1049,7 +1047,7 @@ package struct Membership: Sendable {
     }
 
     /// Sends a message to a member's own address, in a packet that may have the maximum size.
-    private mutating func send(
+    private func send(
         _ message: GossipMessage, to peer: MemberRecord, atLeast minimum: Int = 0
     ) {
         send(
@@ -1062,7 +1060,7 @@ package struct Membership: Sendable {
     ///
     /// A quarter of the packet is reserved for user broadcasts if any are queued. Membership
     /// updates get the rest, and broadcasts may use any space that updates leave (rule S5).
-    mutating func send(
+    func send(
         _ message: GossipMessage, to address: GrepvineAddress, about receiver: NodeID, limit: Int,
         atLeast minimum: Int = 0
     ) {
@@ -1111,7 +1109,7 @@ package struct Membership: Sendable {
 
     /// Runs a gossip round if one is due, sending queued updates and broadcasts to a few random
     /// live members.
-    mutating func gossip(now: Instant) {
+    func gossip(now: Instant) {
         guard nextGossip <= now, !isDrained else { return }
         nextGossip = now + configuration.gossipInterval
         for peer in randomPeers(configuration.gossipFanout, where: \.liveness.isLive) {
@@ -1122,7 +1120,7 @@ package struct Membership: Sendable {
 
     /// Returns up to `count` other members that satisfy `qualifies`, chosen uniformly at random.
     /// Uses rejection sampling, and falls back to a full scan after too many misses.
-    private mutating func randomPeers(_ count: Int, where qualifies: (MemberRecord) -> Bool)
+    private func randomPeers(_ count: Int, where qualifies: (MemberRecord) -> Bool)
         -> [MemberRecord]
     {
         var chosen: [Int] = []
@@ -1195,7 +1193,7 @@ extension Membership {
         if case .stranger = seed.responder { true } else { liveMember(at: seed) != nil }
     }
 
-    package mutating func removeSeeds(_ addresses: [GrepvineAddress]) { seeds.remove(addresses) }
+    package func removeSeeds(_ addresses: [GrepvineAddress]) { seeds.remove(addresses) }
 
     /// Whether a node answers at every address of every seed.
     package var haveAllSeedsAnswered: Bool {
@@ -1224,7 +1222,7 @@ extension Membership {
         }
     }
 
-    private mutating func contactSeeds(now: Instant) {
+    private func contactSeeds(now: Instant) {
         resolveNames(now: now)
         let maxDelay = maxSeedDelay
         for index in seeds.seeds.indices {
@@ -1245,7 +1243,7 @@ extension Membership {
             ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
     }
 
-    private mutating func resolveNames(now: Instant) {
+    private func resolveNames(now: Instant) {
         for index in seeds.hostnames.indices
         where seeds.nextResolution(index, interval: resolveInterval) <= now {
             seeds.markResolving(index, now: now)
@@ -1254,7 +1252,7 @@ extension Membership {
     }
 
     /// Delivers the result of `GossipEffect.resolve`. `addresses` is empty if the lookup failed.
-    package mutating func resolved(
+    package func resolved(
         _ name: GrepvineAddress, to addresses: [GrepvineAddress], now: Instant,
         into effects: inout [GossipEffect]
     ) {
@@ -1267,7 +1265,7 @@ extension Membership {
 
     /// Requests a page of a peer's member table, and includes this node's own state and metadata.
     /// The request is padded because the reply may not be larger than the request (rule S6).
-    mutating func pull(
+    func pull(
         after cursor: NodeID?, _ target: MemberTablePullTracker.Target,
         from address: GrepvineAddress
     ) {
@@ -1281,7 +1279,7 @@ extension Membership {
         emit(datagram, message, to: address, limit: size)
     }
 
-    private mutating func handlePull(
+    private func handlePull(
         _ nonce: UInt64, _ after: NodeID?, _ origin: PacketOrigin, now: Instant
     ) {
         let limit = min(origin.size, configuration.maxPacketSize)
@@ -1312,7 +1310,7 @@ extension Membership {
             || now - peer.since < configuration.deadMemberRetention / 2
     }
 
-    private mutating func handleTable(_ nonce: UInt64, _ next: NodeID?, _ origin: PacketOrigin) {
+    private func handleTable(_ nonce: UInt64, _ next: NodeID?, _ origin: PacketOrigin) {
         guard let request = pulls.take(nonce) else { return }
         switch request.target {
         case .seed(let seed): seeds.markReplied(seed, by: origin.id)
@@ -1325,7 +1323,7 @@ extension Membership {
     }
 
     /// Compares the tables over the peer's stream, or pulls a page if it has none.
-    private mutating func sync(with origin: PacketOrigin, after cursor: NodeID?) {
+    private func sync(with origin: PacketOrigin, after cursor: NodeID?) {
         if links.contains(origin.id) {
             startSync(with: origin.id)
         } else {
@@ -1335,7 +1333,7 @@ extension Membership {
 
     /// Starts a state sync if a peer's table digest differs and queued gossip is unlikely to
     /// explain the difference. Syncs that change nothing back off exponentially.
-    mutating func compare(_ digest: UInt64, with origin: PacketOrigin, now: Instant) {
+    func compare(_ digest: UInt64, with origin: PacketOrigin, now: Instant) {
         pulls.nextSync = min(pulls.nextSync, now + pulls.syncDelay)
         guard digest != table.digest, pulls.nextSync <= now,
             dissemination.isEmpty || pulls.nextSync + configuration.probeInterval * 4 <= now
@@ -1353,7 +1351,7 @@ extension Membership {
 extension Membership {
     /// Reports that the TCP stream to a member opened or closed. A new stream shows that the member
     /// is reachable, so a member marked dead is probed immediately.
-    package mutating func linkChanged(to peer: NodeID, isUp: Bool, now: Instant) {
+    package func linkChanged(to peer: NodeID, isUp: Bool, now: Instant) {
         defer { reschedule(now: now) }
         guard isUp else {
             links.remove(peer)
@@ -1368,7 +1366,7 @@ extension Membership {
 
     /// Handles one message from a member's stream, which the caller has already accepted. Safe for
     /// arbitrary input; returns false if the bytes cannot be decoded.
-    package mutating func receive(
+    package func receive(
         stream bytes: ArraySlice<UInt8>, from peer: NodeID, now: Instant,
         into effects: inout [GossipEffect]
     ) -> Bool {
@@ -1397,7 +1395,7 @@ extension Membership {
         return true
     }
 
-    mutating func stream(_ message: GossipStreamMessage, to peer: NodeID) {
+    func stream(_ message: GossipStreamMessage, to peer: NodeID) {
         let bytes = message.wireBytes
         statistics.sent.count(kind: 0, bytes: bytes.count)
         pending.append(.stream(bytes, to: peer))
@@ -1408,7 +1406,7 @@ extension Membership {
     // the members that differ. Equal tables never start a sync, because every ping carries a digest
     // of the entire table.
 
-    mutating func startSync(with peer: NodeID) {
+    func startSync(with peer: NodeID) {
         stream(.compare(digests: bucketDigests), to: peer)
     }
 
@@ -1420,7 +1418,7 @@ extension Membership {
 
     private static func bucket(of id: NodeID) -> Int { Int((id.high ^ id.low) & 63) }
 
-    private mutating func compare(_ digests: [UInt64], with peer: NodeID) {
+    private func compare(_ digests: [UInt64], with peer: NodeID) {
         var buckets: UInt64 = 0
         for (bucket, digest) in bucketDigests.enumerated() where digest != digests[bucket] {
             buckets |= 1 << UInt64(bucket)
@@ -1434,7 +1432,7 @@ extension Membership {
     /// Compares the peer's entries with the local table, sends updates for members that differ, and
     /// requests the peer's. Both lists are sorted by id; an unsorted list from the peer is
     /// tolerated.
-    private mutating func handleDiffer(
+    private func handleDiffer(
         _ buckets: UInt64, _ entries: [GossipStreamMessage.Entry], of peer: NodeID, now: Instant
     ) {
         var toSend: [NodeID] = []
@@ -1455,7 +1453,7 @@ extension Membership {
         send(updatesFor: toSend, wanted: wanted, to: peer)
     }
 
-    private mutating func handleUpdates(
+    private func handleUpdates(
         _ updates: [MembershipUpdate], _ wanted: [NodeID], from peer: NodeID, now: Instant
     ) {
         let origin = PacketOrigin(
@@ -1468,7 +1466,7 @@ extension Membership {
     }
 
     /// Sends as many updates as fit into one message. The next sync picks up the rest.
-    private mutating func send(updatesFor ids: [NodeID], wanted: [NodeID], to peer: NodeID) {
+    private func send(updatesFor ids: [NodeID], wanted: [NodeID], to peer: NodeID) {
         var updates: [MembershipUpdate] = []
         var bytes = 16 * wanted.count
         for id in ids where bytes < GossipStreamMessage.maxSize {
@@ -1517,7 +1515,7 @@ extension Membership {
 
     /// Pings an address at which another process may be using this node's id, at most once per
     /// second.
-    mutating func challenge(_ address: GrepvineAddress, now: Instant) {
+    func challenge(_ address: GrepvineAddress, now: Instant) {
         guard address != localMember.address, !hasLeft,
             lastChallenge.map({ $0.at + .seconds(1) <= now }) ?? true
         else { return }
@@ -1529,7 +1527,7 @@ extension Membership {
     /// Handles a datagram that carries this node's own id. It may be this node's own pull (a seed
     /// points at the node itself), a delayed datagram from a previous boot, or a datagram from a
     /// duplicate process.
-    private mutating func receiveFromSelf(
+    private func receiveFromSelf(
         _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant
     ) {
         if case .pull(let nonce, _) = datagram.message, let pull = pulls.take(nonce) {
@@ -1575,7 +1573,7 @@ extension Membership {
         if isNewcomer(now: now) { challenge(origin.address, now: now) }
     }
 
-    private mutating func refuse(_ bootEpoch: UInt64) {
+    private func refuse(_ bootEpoch: UInt64) {
         guard bootEpoch <= maxBootEpoch else { return }
         refusedBootEpoch = max(refusedBootEpoch, bootEpoch)
         supersedeDuplicate()
@@ -1584,7 +1582,7 @@ extension Membership {
     /// Requests a boot epoch above that of a refused duplicate, if a peer has taken the duplicate
     /// for a restart of this node. Only a higher boot epoch switches that peer back. The duplicate
     /// may have answered it in this node's name, so the caller recovers as after a loss of data.
-    private mutating func supersedeDuplicate() {
+    private func supersedeDuplicate() {
         guard listedBootEpoch > localMember.state.bootEpoch, listedBootEpoch <= refusedBootEpoch
         else { return }
         pending.append(.bootEpochBehind(known: refusedBootEpoch))
@@ -1629,7 +1627,7 @@ extension Membership {
 
     /// Reports that the caller has accepted a connection from a member. If it is from a new boot at
     /// another address, this node follows that boot and tells the others.
-    package mutating func connected(
+    package func connected(
         by process: MemberIdentity, at address: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
@@ -1679,7 +1677,7 @@ extension Membership {
     }
 
     /// Sends a summary to a member that has restarted and has no cluster, before it forms another.
-    package mutating func introduceCluster(to member: NodeID) {
+    package func introduceCluster(to member: NodeID) {
         guard clusterID != NodeID.none, !hasLeft, let peer = table[member] else { return }
         let summary = addressed(ownSummary, to: member, in: NodeID.none)
         sendSummary(.summary(nonce: nil, summary), to: peer.address, limit: summarySize)
@@ -1695,7 +1693,7 @@ extension Membership {
 
     /// Makes a node without a topology gossip with a cluster, or with the other nodes that have
     /// none. It forgets all that it knew, so that it carries no member from one side to the other.
-    package mutating func follow(_ clusterID: NodeID, now: Instant) {
+    package func follow(_ clusterID: NodeID, now: Instant) {
         invariant(
             metadata.clusterID == NodeID.none, rule: "P5",
             "a member of \(metadata.clusterID) gossips with \(clusterID)")
@@ -1718,7 +1716,7 @@ extension Membership {
         schedule(now: now)
     }
 
-    private mutating func receiveFromStranger(
+    private func receiveFromStranger(
         _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant
     ) {
         // A seed can return a datagram that this node has sent before it found its cluster.
@@ -1737,7 +1735,7 @@ extension Membership {
         if clusterID == NodeID.none { seeds.resetBackoff() }
     }
 
-    private mutating func handleSummary(
+    private func handleSummary(
         of stranger: Stranger, nonce: UInt64?, _ origin: PacketOrigin, now: Instant
     ) {
         var stranger = stranger
@@ -1761,7 +1759,7 @@ extension Membership {
     /// Schedules the next probe of a dead member at whose address a stranger has answered. Returns
     /// false if that is of no concern: the topology has no such member, the cluster is no fork, and
     /// the stranger is not that member in a cluster to which a seed leads.
-    private mutating func keepProbing(_ member: NodeID, answeredBy stranger: Stranger, now: Instant)
+    private func keepProbing(_ member: NodeID, answeredBy stranger: Stranger, now: Instant)
         -> Bool
     {
         guard let index = table.index(of: member), table.peers[index].liveness == .dead else {
@@ -1783,13 +1781,13 @@ extension Membership {
         return false
     }
 
-    private mutating func sendSummary(nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID) {
+    private func sendSummary(nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID) {
         guard origin.size >= summarySize else { return }
         let summary = addressed(ownSummary, to: origin.id, in: cluster)
         sendSummary(.summary(nonce: nonce, summary), to: origin.address, limit: origin.size)
     }
 
-    private mutating func sendSummary(
+    private func sendSummary(
         _ message: GossipMessage, to address: GrepvineAddress, limit: Int
     ) {
         let datagram = envelope.wrap(body(message, paddedTo: summarySize))
@@ -1864,14 +1862,14 @@ extension Membership {
         return seed.map { $0.name ?? $0.address }
     }
 
-    private mutating func expireStrangers(now: Instant) {
+    private func expireStrangers(now: Instant) {
         guard !strangerTable.entries.isEmpty else { return }
         strangerTable.remove(heardBefore: now - strangerRetention)
         seeds.forgetStrangers(except: strangerTable.entries)
     }
 
     /// Forgets the sender of a datagram of this cluster as a stranger.
-    private mutating func forgetStranger(_ origin: PacketOrigin) {
+    private func forgetStranger(_ origin: PacketOrigin) {
         guard !strangerTable.entries.isEmpty else { return }
         strangerTable.remove(origin.id, at: origin.address)
         seeds.forgetStrangers(except: strangerTable.entries)

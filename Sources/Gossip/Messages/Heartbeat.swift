@@ -51,7 +51,7 @@ extension Membership {
         }
     }
 
-    mutating func receive(
+    func receive(
         _ heartbeat: Heartbeat, size: Int, from source: GrepvineAddress, now: Instant
     ) {
         switch heartbeat {

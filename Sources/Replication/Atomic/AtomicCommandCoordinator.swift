@@ -8,7 +8,8 @@ import GrepvineStorage
 /// An owner tries its own clients' commands in one phase. For any other round all nodes choose the
 /// same proposer, so that their commands do not preempt each other. Any node can propose at any
 /// time; ballots keep concurrent proposers safe.
-package struct AtomicCommandCoordinator {
+package struct AtomicCommandCoordinator: ~Copyable {
+    private let inPlace = InPlace()
     /// The replicas' answers to the question whether a fenced command was applied.
     private struct OutcomeQuery {
         let requestID: UInt64

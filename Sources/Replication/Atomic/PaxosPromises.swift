@@ -9,7 +9,8 @@ package import GrepvineDistCore
 /// failed (see `overdue`), an owner rewrites the key with its current value, which ends the promise
 /// like any other write. A promise held by a multi-key transaction is an intent: the transaction
 /// may have committed, so its commit record is consulted first.
-package struct PaxosPromises: Sendable {
+package struct PaxosPromises: ~Copyable, Sendable {
+    private let inPlace = InPlace()
     /// The promise on one key.
     private struct Promise {
         var key: GrepvineKey

@@ -11,7 +11,8 @@ import GrepvineTransport
 /// ordinary write whose version is the ballot. No other write can therefore come between a
 /// command's read and its write (rules C1, C2). A one-phase round promises only on the local
 /// replica, and the others perform both phases when its accept arrives (rule C14).
-package struct Proposer {
+package struct Proposer: ~Copyable {
+    private let inPlace = InPlace()
     private(set) var queues: CommandQueues
     /// Number of commands that are queued or in a round.
     package private(set) var count = 0

@@ -338,7 +338,8 @@ extension NodeContext {
                 + (replica.partitions.countsForQuorum(partition) ? 0 : 2)
         }
         guard let peer = peers.position(of: owner) else { return 4 }
-        return (peers.all[peer].isDistant ? 1 : 0) + (gossip.isRecovering(owner) ? 2 : 0)
-            + (peers.all[peer].health.isAvoided(at: now.instant) ? 4 : 0)
+        let isDistant = peers.all[peer].isDistant
+        let isAvoided = peers.all[peer].health.isAvoided(at: now.instant)
+        return (isDistant ? 1 : 0) + (gossip.isRecovering(owner) ? 2 : 0) + (isAvoided ? 4 : 0)
     }
 }

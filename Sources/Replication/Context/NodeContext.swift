@@ -46,7 +46,8 @@ package final class NodeContext {
     /// Since when the node is known to have adopted every epoch that a previous boot had adopted
     /// (rule M4); nil until then.
     package private(set) var topologyVerifiedAt: Instant?
-    package private(set) var gossip: Membership
+    /// Only `updateGossip` may change it.
+    package internal(set) var gossip: Membership
     package let peers = PeerTable()
     let progress = ProgressMarkers()
     /// The limit on values that this node writes or stores for other members' clients; see
@@ -92,7 +93,7 @@ package final class NodeContext {
     /// - Parameter firstID: A random start for request IDs, so that a reply meant for a previous
     ///   boot matches no request.
     package init(
-        configuration: NodeConfiguration, state: PersistedNodeState, gossip: consuming Membership,
+        configuration: NodeConfiguration, state: PersistedNodeState, gossip: Membership,
         firstID: UInt64, now: MonotonicAndWallTime
     ) {
         self.configuration = configuration.applying(state.topology?.settings)
@@ -285,9 +286,9 @@ extension NodeContext {
     }
 
     /// Calls the membership protocol, with the current time and bound on boot epochs.
-    package func updateGossip(_ change: (inout Membership, _ now: Instant) -> Void) {
+    package func updateGossip(_ change: (Membership, _ now: Instant) -> Void) {
         gossip.maxBootEpoch = maxBootEpoch
-        change(&gossip, now.instant)
+        change(gossip, now.instant)
     }
 
     /// The periodic work. `lastServed` is when this node last served as a replica.

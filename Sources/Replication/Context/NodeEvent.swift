@@ -134,7 +134,7 @@ package enum NodeEffect {
     /// removed or has met a larger cluster.
     case rejoin(through: [GrepvineAddress])
     /// Calls `Node.restarting(as:)`, because this new node takes the place of a dead member.
-    case restart(as: PersistedNodeState)
+    indirect case restart(as: PersistedNodeState)
 }
 
 /// Selects client connections for CLIENT LIST and CLIENT KILL.

@@ -6,6 +6,7 @@ import GrepvineTransport
 /// The component that coordinates reads. It requests the value from one replica and only versions
 /// from the others, and repairs stale replicas.
 package struct ReadPath: ~Copyable {
+    private let inPlace = InPlace()
     /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
     /// queried replicas reply and agree (docs/design/replication.md).
     var fastPath: FastPathRequestQueue<PendingFastRead>

@@ -6,6 +6,7 @@ import GrepvineTransport
 /// The component that coordinates writes. It sends each record to all replicas, and replies once
 /// the consistency level is met.
 package struct WritePath: ~Copyable {
+    private let inPlace = InPlace()
     /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
     /// long as a quorum is reachable and no replica rejects it (docs/design/replication.md).
     package var fastPath: FastPathRequestQueue<PendingFastWrite>

@@ -269,7 +269,8 @@ extension PersistenceState {
     }
 
     mutating func takeCheckpoint(
-        of store: borrowing RecordStore, _ horizons: PurgeHorizonTable, _ promises: PaxosPromises,
+        of store: borrowing RecordStore, _ horizons: PurgeHorizonTable,
+        _ promises: borrowing PaxosPromises,
         isComplete: Bool, _ context: NodeContext
     ) -> Checkpoint {
         var records = horizons.entries.map { MetadataRecord.horizon($0) }

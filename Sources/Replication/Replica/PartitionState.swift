@@ -26,10 +26,10 @@ extension LocalReplica {
 
     /// The partitions whose state counts for quorums.
     package func quorumPartitions(_ context: NodeContext) -> PartitionSet {
-        let (owned, states) = (context.routes.owned, partitions)
-        guard states.hasTopology, !states.isSuspended else { return PartitionSet() }
-        return states.recoveringCount == 0
-            ? owned : PartitionSet(owned.elements.filter(states.countsForQuorum))
+        guard partitions.hasTopology, !partitions.isSuspended else { return PartitionSet() }
+        let owned = context.routes.owned
+        return partitions.recoveringCount == 0
+            ? owned : PartitionSet(owned.elements.filter { partitions.countsForQuorum($0) })
     }
 
     /// Whether this node owns the partition, or is copying it in preparation for a move.

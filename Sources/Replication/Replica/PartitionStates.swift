@@ -3,7 +3,8 @@ package import GrepvineDistCore
 /// The state of each owned partition, and the transitions between states.
 ///
 /// Ownership itself is not stored here: `LocalReplica.state(of:_:)` takes it from the topology.
-package struct PartitionStates {
+package struct PartitionStates: ~Copyable {
+    private let inPlace = InPlace()
     /// Nil until the node has a topology.
     private var recovery: RecoveryTracker?
     var missed = MissedWriteTracker()

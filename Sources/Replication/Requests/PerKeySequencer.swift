@@ -6,7 +6,8 @@ package import GrepvineDistCore
 /// Each pair of connection and key has a queue, and a request starts only when the previous one in
 /// its queue has its reply. The requests that have waited can then run as one atomic command.
 /// Requests for other keys do not wait.
-package struct PerKeySequencer {
+package struct PerKeySequencer: ~Copyable {
+    private let inPlace = InPlace()
     /// A request that is waiting for earlier requests on the same connection and key.
     package struct QueuedRequest {
         package let request: Request

@@ -7,7 +7,8 @@ import GrepvineStorage
 ///
 /// A transaction can be cancelled until it writes, so only the outcome of a write is sure to find
 /// it. A transaction leaves a stage only when none of the stage's reads or writes is in flight.
-package struct TransactionCoordinator {
+package struct TransactionCoordinator: ~Copyable {
+    private let inPlace = InPlace()
     private(set) var transactions: [TransactionID: RunningTransaction] = [:]
     /// The objects of finished transactions, for the next ones.
     private var spare: [RunningTransaction] = []
@@ -663,7 +664,7 @@ extension TransactionCoordinator {
     /// Lets the first transaction that still needs the worker read its keys, or starts its run.
     private mutating func advanceLongRuns(_ context: NodeContext, _ replica: LocalReplica) {
         longRuns.removeAll { transactions[$0]?.mayRunAgain != true }
-        guard executing == nil, let run = longRuns.first.map(existing) else { return }
+        guard executing == nil, let run = longRuns.first.map({ existing($0) }) else { return }
         switch run.stage {
         case .waitingForWorker:
             invariant(
@@ -705,7 +706,7 @@ extension TransactionCoordinator {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         advanceLongRuns(context, replica)
         if executing != nil, nextProgressReport <= context.now.instant,
-            let commit = longRuns.first.map(existing)?.attempt.intents?.commit
+            let commit = longRuns.first.map({ existing($0) })?.attempt.intents?.commit
         {
             nextProgressReport = context.now.instant + context.timeouts.retry
             context.reportProgress(of: commit)

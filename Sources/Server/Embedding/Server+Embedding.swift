@@ -345,7 +345,7 @@ extension GrepvineServer {
         guard stopDeadline == nil else { return pipe.close() }
         let connection = Connection(
             pipe, inputLimit: FrameHeader.maxFrameSize * 2, outputLimit: .max)
-        var rpc = RPCSession(id: nextSessionID(), address: "in-process")
+        let rpc = RPCSession(id: nextSessionID(), address: "in-process")
         rpc.origin.certificate = certificates?.identity(named: certificateName)
         rpc.answered.frontend = .inProcess
         let session = ServerSession(connection, id: rpc.id, rpc: rpc)

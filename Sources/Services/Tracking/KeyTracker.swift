@@ -34,7 +34,8 @@ package struct WakeUp {
 /// The component that knows which keys this node's clients cache (docs/design/client.md). It
 /// registers them with their owners, and passes on the invalidations: to Redis clients as push
 /// messages, and to Swift clients as responses to their polls.
-package struct KeyTracker {
+package struct KeyTracker: ~Copyable {
+    private let inPlace = InPlace()
     /// The interval between two calls of `tick`, each of which sends a heartbeat.
     private static let heartbeatInterval = Duration.milliseconds(100)
     /// How long a partition's keys stay cached without a confirmation (rule I4).

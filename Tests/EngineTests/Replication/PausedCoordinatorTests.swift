@@ -25,7 +25,7 @@ struct PausedCoordinatorTests {
         // The second node grants the locks, but its replies are held back.
         (cluster.isolated, cluster.delayed) = ([2], (1, 0))
         _ = cluster.call([["MULTI"], ["GET", "x"], ["SETNX", "y", "new"], ["EXEC"]])
-        #expect(!cluster.nodes[1].node.replica.promises.isEmpty)
+        #expect(cluster.nodes[1].node.replica.promises.isEmpty == false)
 
         cluster.isolated = [0]
         let writer = TestRedisClient(cluster.nodes[1], id: 20)

@@ -46,10 +46,10 @@ struct PaxosPromisesTests {
         promises.release(Self.version(6), of: Self.hash)
         #expect(promises.ballot(of: Self.hash) == Self.version(5))
         promises.release(Self.version(5), of: Self.hash)
-        #expect(promises.isEmpty)
+        #expect(promises.isEmpty == true)
         _ = Self.grant(5, to: &promises)
         promises.end(upTo: Self.version(6), of: Self.hash)
-        #expect(promises.isEmpty)
+        #expect(promises.isEmpty == true)
     }
 
     @Test("releasing a higher ballot restores the promise that it preempted")
@@ -61,22 +61,22 @@ struct PaxosPromisesTests {
         promises.release(Self.version(5), of: Self.hash)
         #expect(promises.ballot(of: Self.hash) == Self.version(6))
         promises.release(Self.version(6), of: Self.hash)
-        #expect(promises.isEmpty)
+        #expect(promises.isEmpty == true)
 
         for ballot in [UInt64(5), 6, 7] { _ = Self.grant(ballot, to: &promises) }
         promises.end(upTo: Self.version(6), of: Self.hash)
         promises.release(Self.version(7), of: Self.hash)
-        #expect(promises.isEmpty)
+        #expect(promises.isEmpty == true)
     }
 
     @Test("a preempted ballot blocks lower versions until it is released")
     func preemptedBlocks() {
         var promises = PaxosPromises()
         for ballot in [UInt64(5), 7] { _ = Self.grant(ballot, to: &promises) }
-        #expect(promises.hasPreemptedBallot(above: Self.version(4), of: Self.hash))
-        #expect(!promises.hasPreemptedBallot(above: Self.version(5), of: Self.hash))
+        #expect(promises.hasPreemptedBallot(above: Self.version(4), of: Self.hash) == true)
+        #expect(promises.hasPreemptedBallot(above: Self.version(5), of: Self.hash) == false)
         promises.release(Self.version(5), of: Self.hash)
-        #expect(!promises.hasPreemptedBallot(above: Self.version(4), of: Self.hash))
+        #expect(promises.hasPreemptedBallot(above: Self.version(4), of: Self.hash) == false)
     }
 
     @Test("an overdue promise is reported once per interval and stays in force (C4)")
@@ -128,10 +128,13 @@ struct PaxosPromisesTests {
         #expect(isGranted)
         #expect(!Self.grant(6, to: &promises))
         let later = Self.start + .seconds(1)
-        #expect(promises.hasUnresolvedTransaction(partition, after: .start, before: later))
-        #expect(!promises.hasUnresolvedTransaction(partition, after: .start, before: Self.start))
+        #expect(promises.hasUnresolvedTransaction(partition, after: .start, before: later) == true)
         #expect(
-            !promises.hasUnresolvedTransaction(transaction.partition, after: .start, before: later))
+            promises.hasUnresolvedTransaction(partition, after: .start, before: Self.start) == false
+        )
+        #expect(
+            promises.hasUnresolvedTransaction(transaction.partition, after: .start, before: later)
+                == false)
         #expect(promises.lowestTransactionBallot == Self.version(5).clock)
         let overdue = promises.overdue(since: Self.start, now: later)
         #expect(overdue.keys.isEmpty && overdue.transactions == [transaction])
@@ -178,8 +181,8 @@ struct PaxosPromisesTests {
         let later = Self.start + .seconds(1)
         for now in [Self.start, later] { promises.beginRetry(on: Self.hash, now: now) }
         #expect(promises.isEmpty && !promises.isIdle)
-        #expect(promises.holdsBackWrites(to: Self.hash, after: .start))
-        #expect(!promises.holdsBackWrites(to: Self.hash, after: Self.start))
+        #expect(promises.holdsBackWrites(to: Self.hash, after: .start) == true)
+        #expect(promises.holdsBackWrites(to: Self.hash, after: Self.start) == false)
         if isAbandoned {
             _ = promises.overdue(since: Self.start, now: later)
         } else {
@@ -192,15 +195,15 @@ struct PaxosPromisesTests {
     func locks() {
         var promises = PaxosPromises()
         _ = Self.grant(4, to: &promises)
-        #expect(!promises.isLocked(Self.hash))
+        #expect(promises.isLocked(Self.hash) == false)
         let id = CommitRecord.ID(partition: Partition(number: 3), index: 1, ballot: Self.version(5))
         _ = promises.grant(id.ballot, "key", Self.hash, for: id, now: Self.start)
-        #expect(promises.isLocked(Self.hash))
+        #expect(promises.isLocked(Self.hash) == true)
         promises.clearIntents(of: id)
         #expect(Self.grant(6, to: &promises))
-        #expect(promises.isLocked(Self.hash))
+        #expect(promises.isLocked(Self.hash) == true)
         promises.end(upTo: Self.version(6), of: Self.hash)
         _ = Self.grant(7, to: &promises)
-        #expect(!promises.isLocked(Self.hash))
+        #expect(promises.isLocked(Self.hash) == false)
     }
 }

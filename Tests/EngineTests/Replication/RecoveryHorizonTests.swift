@@ -17,12 +17,12 @@ struct RecoveryHorizonTests {
             _ = test.node.withReplica { replica, _ in replica.reset(partition, upTo: limit) }
         }
         let copier = cluster.nodes[0]
-        var states = PartitionStates()
-        states.adopt(try #require(copier.topology), as: copier.node.id)
-        states.beginRecovery(of: partition)
+        let topology = try #require(copier.topology)
         copier.change { node in
             node.context.markTopologyVerified()
-            node.replica.partitions = states
+            node.replica.partitions = PartitionStates()
+            node.replica.partitions.adopt(topology, as: node.id)
+            node.replica.partitions.beginRecovery(of: partition)
             node.context.emit(.partitionReset(partition))
         }
         cluster.run(for: .seconds(10))

@@ -35,7 +35,7 @@ struct HTTPPacingTests {
 
     @Test("a part of a document does not interrupt the wait for the client, which has a timeout")
     func partialDocument() {
-        var session = HTTPSession(id: 11)
+        let session = HTTPSession(id: 11)
         var input = IOBuffer()
         var output = IOBuffer()
         let request = IngestFixture.request("", "{\"a\":1}\n{}")

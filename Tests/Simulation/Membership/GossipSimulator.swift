@@ -75,7 +75,7 @@ final class GossipSimulator {
     /// Starts a node with these seeds and with the members that it persisted in a previous boot.
     func start(_ index: Int, seeds: [Int] = [], remembering updates: [MembershipUpdate] = []) {
         bootEpochs[index] += 1
-        var node = Membership(
+        let node = Membership(
             identity: MemberIdentity(id: Self.id(index), bootEpoch: bootEpochs[index]),
             name: "node-\(index)",
             address: Self.address(index), cluster: "simulated", metadata: Self.metadata,
@@ -180,11 +180,11 @@ extension GossipSimulator {
     }
 
     func drive(
-        _ index: Int, _ step: (inout Membership, Instant, inout [GossipEffect]) -> Void
+        _ index: Int, _ step: (Membership, Instant, inout [GossipEffect]) -> Void
     ) {
         var effects: [GossipEffect] = []
         guard nodes[index] != nil else { return }
-        step(&nodes[index]!, instant, &effects)
+        step(nodes[index]!, instant, &effects)
         for effect in effects { perform(effect, of: index) }
         schedule(index)
     }

@@ -350,7 +350,7 @@ extension Simulator {
         trace.fold(frames: bytes)
         process.node.now = moment(machine)
         let client = calls[call].client
-        var session = process.directSessions[client] ?? connect(client, to: process)
+        let session = process.directSessions[client] ?? connect(client, to: process)
         var input = IOBuffer()
         var output = IOBuffer()
         input.append(bytes)
@@ -367,7 +367,7 @@ extension Simulator {
     /// Returns the node's end of a new connection, after the client's handshake.
     private func connect(_ client: Int, to process: SimulatedProcess) -> RPCSession {
         lastSessionID += 1
-        var session = RPCSession(id: lastSessionID, address: "c\(client)")
+        let session = RPCSession(id: lastSessionID, address: "c\(client)")
         var input = IOBuffer()
         var output = IOBuffer()
         let hello = HandshakeHello(role: .client, cluster: "", name: "c\(client)")

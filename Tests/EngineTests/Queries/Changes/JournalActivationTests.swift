@@ -106,12 +106,11 @@ struct JournalActivationTests {
         try resetPartitionStates(on: owner)
         let limit = HybridTimestamp(owner.now.wall)
         owner.change { node in
-            let states = node.replica.partitions
             node.replica.partitions.beginRecovery(of: partition)
             let horizon = PurgeHorizon(limit: limit, stable: limit)
             _ = node.withReplica { $0.adoptHorizon(horizon, of: partition, $1) }
-            node.replica.partitions = states
         }
+        try resetPartitionStates(on: owner)
         #expect(interval(of: "a", on: owner)?.floor ?? .start >= owner.now.instant)
     }
 
