@@ -68,6 +68,7 @@ public final class GrepvineServer: @unchecked Sendable {
     private let decodeThread: TaskThread<(Response, RequestID)>
     private let compressionThread: TaskThread<CompressionJob.Result>
     let transactionThread: TransactionThread
+    private let freeThread: FreeThread
     /// The values of `NodeEffect.discard`, until their effects have been released.
     private var discarded: [any Sendable] = []
     /// When the event loop next pauses for `transactionThread`, if that waits.
@@ -97,6 +98,7 @@ public final class GrepvineServer: @unchecked Sendable {
     private var hasResumed = false
     /// Number of event loop iterations so far.
     private var iteration: UInt64 = 0
+    var turns = TurnMonitor()
     /// Sessions with remaining work, to be resumed in the next iteration.
     var runnableSessions: [ServerSession] = []
     /// FIFO queue of sessions whose next command waits for the node to have capacity.
@@ -213,6 +215,7 @@ public final class GrepvineServer: @unchecked Sendable {
         credentialThread = try Worker("\(name)-logins", wakeup: wakeup)
         decodeThread = try Worker("\(name)-decode", wakeup: wakeup)
         transactionThread = try TransactionThread(name: name, wakeup: wakeup)
+        freeThread = try FreeThread(name: name, wakeup: wakeup)
         compressionThread = try Worker("\(name)-compress", isBackground: true, wakeup: wakeup)
         coldReadThread = try writeAheadLog.map { [wakeup] _ in
             try ColdReadThread(
@@ -386,6 +389,7 @@ public final class GrepvineServer: @unchecked Sendable {
         credentialThread.stop()
         decodeThread.stop()
         transactionThread.stop()
+        freeThread.stop()
         compressionThread.stop()
         for session in sessions.values { session.connection.close() }
         (sessions, inProcessSessions, links) = ([:], [:], [:])
@@ -449,25 +453,55 @@ extension GrepvineServer {
             : pollLendingNode(until: due)
         now = node.advanceClock(SystemClock.now())
         iteration += 1
+        turns.begin(at: now.instant, coarseTime: SystemClock.coarseTime())
+        let requests = node.context.metrics.requests
+        let frames = node.context.metrics.frames
+        runTurn(events: count, isResting: isResting)
+        guard let slow = turns.end(at: SystemClock.instant()) else { return }
+        node.context.warn(
+            "slow-turn",
+            [
+                "duration": .duration(slow.duration),
+                "slowest_phase": .text(slow.slowestPhase.rawValue),
+                "phase_duration": .duration(slow.phaseDuration),
+                "requests": .count(node.context.metrics.requests &- requests),
+                "peer_frames": .count(node.context.metrics.frames &- frames),
+                "hint":
+                    "all clients of the node have waited; see SLOWLOG, and whether the process has a core",
+            ])
+    }
+
+    /// Handles the poller's events, and all that is due.
+    private func runTurn(events count: Int, isResting: Bool) {
         let hadBacklog = isResting || hasBacklog
         if hadBacklog { node.context.slice.finish() } else { node.context.slice.begin() }
         if faultFilter != nil { releaseDelayedTraffic() }
         for index in 0..<count { handleReadiness(poller[index]) }
         if isKilled { return }
+        finish(.input)
         executeReadCommands()
         if hasWork { resumeQueuedSessions() }
+        finish(.commands)
         if node.nextWake <= now.instant {
             node.handle(.wake, at: now)
             advanceDeparture()
             publishStatus()
+            finish(.timers)
         }
         withDisk { $0.maintain(node, now: now.instant) }
         if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
         if nextLinkDeadline <= now.instant { connectLinks() }
+        finish(.maintenance)
         drainEffects()
+        finish(.output)
         if !isResting { runSlowWork(inNewSlice: hadBacklog) }
         deliverSpansIfDue()
-        if let page = node.takeUpcomingPage() { _ = prefaultThread.post(page) }
+        while let page = node.takeUpcomingPage() { _ = prefaultThread.post(page) }
+        finish(.backlog)
+    }
+
+    private func finish(_ phase: TurnMonitor.Phase) {
+        turns.finish(phase, coarseTime: SystemClock.coarseTime())
     }
 
     /// Whether a session can make progress without waiting for I/O.
@@ -586,6 +620,7 @@ extension GrepvineServer {
         session.lingerDeadline = now.instant + Self.lingerTimeout
         discardInput(.wouldBlock, of: session)
         session.connection.finishSending()
+        session.isReading = true
         session.interest = [.read, .edgeTriggered]
         // Registering the socket again makes edge-triggered epoll report data that has already
         // arrived.
@@ -651,7 +686,7 @@ extension GrepvineServer {
             deliverFastPathReplies()
             lastRepliedSession = nil
         }
-        if !discarded.isEmpty { transactionThread.discard(&discarded) }
+        if !discarded.isEmpty { freeThread.discard(&discarded) }
     }
 
     private func deliverFastPathReplies() {

@@ -25,6 +25,10 @@ extension PrometheusRenderer {
         report.gauge(
             "process_max_fds", "Limit on the open file descriptors of the process.",
             metrics.process.maxDescriptors)
+        report.add(
+            .gauge, "event_loop_longest_turn_seconds",
+            "Longest time in the last minute for which the event loop kept all clients waiting.",
+            by: [], [([], Double(metrics.process.longestTurn.wholeNanoseconds) / 1e9)])
     }
 
     static func requests(_ metrics: NodeMetrics, _ report: inout PrometheusWriter) {

@@ -72,7 +72,7 @@ extension GrepvineServer {
             return ServerSession(connection, id: id, rpc: RPCSession(id: id, address: address))
         }
         if listener === listeners.http {
-            var http = HTTPSession(id: id)
+            let http = HTTPSession(id: id)
             http.origin = ConnectionOrigin(address: address)
             http.hostCheck = hostCheck(for: listener)
             return ServerSession(connection, id: id, http: http, acceptTime: now.instant)
@@ -99,7 +99,14 @@ extension GrepvineServer {
             guard readiness.isWritable || readiness.isHungUp else { return }
             return finishConnecting(session)
         }
-        if readiness.isReadable || readiness.isHungUp { read(session, readiness) }
+        if readiness.isHungUp || readiness.isReadable && session.isReading {
+            read(session, readiness)
+        } else if readiness.isReadable {
+            // Registering the socket again, when the pause ends, reports this input again.
+            session.interest.remove(.read)
+            try? poller.modify(
+                session.connection.descriptor, token: session.id, interest: session.interest)
+        }
         if readiness.isWritable { markDirty(session) }
     }
 
@@ -281,10 +288,10 @@ extension GrepvineServer {
     private static let maxTurn = Duration.milliseconds(50)
 
     private func updateInterest(_ session: ServerSession, wantsToWrite: Bool) {
+        session.isReading = session.shouldReadSocket && !session.isHalfClosed
         var interest = PollInterest.edgeTriggered
-        if session.shouldReadSocket, !session.isHalfClosed {
-            interest.insert(.read)
-        }
+        // Most pauses end before more input arrives, so the socket stays registered until it does.
+        if session.isReading || session.interest.contains(.read) { interest.insert(.read) }
         if wantsToWrite { interest.insert(session.connection.writeInterest) }
         guard interest != session.interest else { return }
         session.interest = interest
@@ -456,6 +463,7 @@ extension GrepvineServer {
         metrics.id = getpid()
         metrics.operatingSystem = operatingSystem
         metrics.clientLimit = clientLimit
+        metrics.longestTurn = turns.finishSecond()
         metrics.requestsPerSecond = node.context.metrics.requests &- previousRequestCount
         previousRequestCount = node.context.metrics.requests
         (metrics.bytesReceived, metrics.bytesSent) = closedTraffic

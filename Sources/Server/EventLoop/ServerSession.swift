@@ -10,8 +10,8 @@ import GrepvineTransport
 final class ServerSession {
     /// The protocol handler. Exactly one of these four properties is non-nil.
     private(set) var resp: RedisConnection?
-    private var rpc: RPCSession?
-    private var http: HTTPSession?
+    private let rpc: RPCSession?
+    private let http: HTTPSession?
     private(set) var link: OutboundPeerSession?
 
     /// The protocol of a connection. Outbound connections to peers count as `rpc`.
@@ -21,6 +21,8 @@ final class ServerSession {
     let connection: Connection
     /// The events for which the socket is registered with the poller.
     var interest: PollInterest = [.read, .edgeTriggered]
+    /// Whether input is read when it arrives. The socket may be registered for it nevertheless.
+    var isReading = true
     /// Whether the session is queued to be flushed in this loop iteration.
     var isDirty = false
     /// Whether the remote end is a peer node, which does not count towards the client limit.
@@ -73,7 +75,10 @@ final class ServerSession {
         http: HTTPSession? = nil, link: OutboundPeerSession? = nil, acceptTime: Instant? = nil
     ) {
         (self.id, self.connection, self.acceptTime) = (id, connection, acceptTime)
-        (self.resp, self.rpc, self.http, self.link) = (resp, rpc, http, link)
+        self.resp = resp
+        self.rpc = rpc
+        self.http = http
+        self.link = link
         budget = ConnectionBudget(session: id)
     }
 
@@ -97,9 +102,9 @@ final class ServerSession {
         if resp != nil {
             resp!.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || resp!.isClosing
-        } else if rpc != nil {
-            rpc!.receive(&connection.input, node: node, output: &connection.output)
-            isClosing = isClosing || rpc!.state == .closing
+        } else if let rpc {
+            rpc.receive(&connection.input, node: node, output: &connection.output)
+            isClosing = isClosing || rpc.state == .closing
         } else if http != nil {
             http!.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || http!.isClosing

@@ -9,8 +9,7 @@ import Synchronization
 /// The worker for long runs of scripts and blocks (docs/design/atomic-commands.md). It reads the
 /// node's copies of undeclared keys and chunks through the `NodeGate`.
 final class TransactionThread: Sendable {
-    private let worker: TaskThread<(TransactionExecution, TransactionID)?>
-    private let discarded = Mutex<[any Sendable]>([])
+    private let worker: TaskThread<(TransactionExecution, TransactionID)>
     private let isCancelled = Atomic(false)
     private let skippedTime = Atomic<Int64>(0)
     private let running = Atomic(0)
@@ -61,16 +60,7 @@ final class TransactionThread: Sendable {
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
     func takeReports() -> [(TransactionExecution, TransactionID)] {
-        worker.takeReports().compactMap { $0 }
-    }
-
-    /// Takes the values and frees them. The caller must have no other reference to them.
-    func discard(_ values: inout [any Sendable]) {
-        discarded.withLock { $0 += exchange(&values, with: []) }
-        _ = worker.post { [self] in
-            _ = discarded.withLock { exchange(&$0, with: []) }
-            return nil
-        }
+        worker.takeReports()
     }
 
     func stop() {

@@ -22,6 +22,8 @@ package struct ProcessMetrics: Sendable {
     /// The number of open file descriptors, and their limit; nil if unknown.
     package var openDescriptors: Int?
     package var maxDescriptors: Int?
+    /// The longest turn of the event loop in the last minute.
+    package var longestTurn = Duration.zero
 
     package init() {}
 }
