@@ -69,5 +69,12 @@ package struct CollectionRegistry {
         roots.values[index] = lastChange
     }
 
+    /// Takes over the pending checks of the registry from before a flush, and adds the collections
+    /// that have lost their root but not all of their chunks.
+    mutating func resume(after old: CollectionRegistry) {
+        let orphaned = chunkNames.keys.filter { old.hasRoot($0) && !hasRoot($0) }
+        changed += old.changed + orphaned.sorted()
+    }
+
     mutating func removeAll() { self = CollectionRegistry(lastChange: lastChange) }
 }

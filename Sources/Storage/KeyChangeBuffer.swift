@@ -5,8 +5,8 @@ package struct KeyChange {
     package enum Kind: Equatable, Sendable {
         case written(GrepvineContentType)
         case deleted, expired
-        /// The value was removed without a tombstone: by eviction or FLUSHALL, with its partition,
-        /// or because it was corrupt.
+        /// The value was removed without a tombstone: by eviction, with its partition, or
+        /// because it was corrupt.
         case removed
         /// A tombstone was stored for a key that had no value on this replica.
         case absentKeyDeleted
@@ -49,7 +49,7 @@ package struct KeyChangeBuffer {
         /// The number of changes that did not fit, and their partitions.
         package fileprivate(set) var droppedCount = 0
         package fileprivate(set) var incomplete = PartitionSet()
-        /// Whether FLUSHALL was applied.
+        /// Whether FLUSHALL was applied, which may have removed any key.
         package fileprivate(set) var hasFlush = false
         fileprivate var keyBytes = 0
     }
@@ -96,8 +96,8 @@ package struct KeyChangeBuffer {
         updateActivity()
     }
 
-    /// Records that FLUSHALL was applied. The removed values are reported separately.
-    package mutating func recordFlush(upTo limit: HybridTimestamp) {
+    /// Records that FLUSHALL was applied. The removed values are not reported.
+    mutating func recordFlush(upTo limit: HybridTimestamp) {
         (batch.hasFlush, hasBatch) = (true, true)
         journal?.appendFlush(upTo: .upperBound(limit))
     }

@@ -98,8 +98,11 @@ extension RecordStore {
     /// up.
     package var isNearLimit: Bool {
         guard let limit = configuration.memoryLimit else { return false }
-        return allocatedBytes + 4 * segments.maxSegmentSize > limit
+        return allocatedBytes + headroomToMap > limit
     }
+
+    /// The part of four free segments that is not mapped already, as spares.
+    var headroomToMap: Int { 4 * segments.maxSegmentSize - segments.spareBytes }
 
     /// Whether writes that add data are being rejected, or soon will be, for lack of memory or disk
     /// space.

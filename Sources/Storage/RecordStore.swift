@@ -27,6 +27,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     private var expiryScan = ExpiryScan()
     private(set) var evictor: EvictionScanState
     private var demotion = DemotionScan()
+    private(set) var indexReservation: SearchIndexReservation
     private var versionHistory = SupersededVersions()
     /// The latest wall-clock time passed to the store, used to detect expired values.
     private var now = GrepvineTime(milliseconds: .min)
@@ -44,6 +45,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         self.configuration = configuration
         index = KeyIndex(configuration)
         evictor = EvictionScanState(configuration)
+        indexReservation = SearchIndexReservation(isComplete: !configuration.evicts)
         segments = SegmentTable(
             maxSegmentSize: configuration.effectiveSegmentSize,
             firstSegmentSize: configuration.firstSegmentSize)
@@ -118,10 +120,16 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
     package var hasLargeCompressedValues: Bool { dictionaries.largeValues > 0 }
 
-    /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
+    /// Returns an untouched huge page that the store will soon write to, so that it can be prefaulted.
     /// Each page is returned once.
     package mutating func takeUpcomingPage() -> HugePageToPrefault? {
-        segments.takeUpcomingPage()
+        if segments.wantsSpare {
+            let limit = configuration.memoryLimit ?? .max
+            segments.prepareSpare(
+                isAffordable: allocatedBytes + 3 * segments.maxSegmentSize <= limit)
+        }
+        if let page = segments.takeUpcomingPage() { return page }
+        return evictor.history.takeUpcomingPage()
     }
 
     /// Chooses the size of the memory pages that appends touch from now on. Zeroing a huge page
@@ -291,7 +299,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         RecordWriter.write(source, at: segments.bases.pointer(address))
         segments.didWrite(at: address)
         addToCounters(source, replacing: stored)
-        if configuration.evicts { evictor.written.record(source.size) }
         if let slot, let stored {
             if configuration.evicts { willReplace(stored, in: slot, with: source, hash) }
             versionHistory.insert(versionOf: stored)
@@ -424,10 +431,19 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         return state.values + state.tombstones
     }
 
-    /// Updates each segment's activity counters. Call about ten times per second.
-    package mutating func tickIndexing() {
+    /// Updates each segment's activity counters, and the memory for search indexes. Call about ten
+    /// times per second.
+    ///
+    /// - Parameter isSearched: Whether searches are frequent enough for a store that evicts to
+    ///   give up values for indexes.
+    package mutating func tickIndexing(isSearched: Bool = true) {
         compactor.tick()
         segments.tickIndexing()
+        if isSearched || !configuration.evicts {
+            if canGrowIndexReservation { indexReservation.grow() }
+        } else if !segments.removeSearchIndex() {
+            indexReservation.release()
+        }
     }
 
     /// Attaches a finished index to its segment. Returns false if the segment was freed or the
@@ -435,7 +451,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool
     {
         guard segments.states.indices.contains(job.number),
-            segments.number(job.number, ifSerialIs: job.serial) != 0
+            segments.number(job.number, ifSerialIs: job.serial) != 0, indexReservation.isComplete
         else { return false }
         guard hasMemory(forIndexOf: index.footprint, segments.states[job.number]) else {
             segments.discard(index, of: job.number)
@@ -759,7 +775,7 @@ extension RecordStore {
         let quarter = segments.totals.sealedBytes / 4
         guard let limit = configuration.memoryLimit else { return quarter }
         let others = allocatedBytes + spared - segments.totals.deadBytes
-        let free = limit - others - 4 * segments.maxSegmentSize
+        let free = limit - others - headroomToMap
         return min(quarter, max(segments.totals.sealedBytes / 32, free))
     }
 
@@ -931,6 +947,7 @@ extension RecordStore {
         guard let address = segments.append(source.size, mayUseReserve: true) else { return false }
         if keyChanges.isActive { keyChanges.record(.expired, of: record, index.hash(of: record)) }
         RecordWriter.write(source, at: segments.bases.pointer(address))
+        segments.didWrite(at: address)
         removeFromCounters(record, Int(source.partition.number))
         counters.add(source)
         expiryScan.expired += 1
@@ -1170,6 +1187,80 @@ extension RecordStore {
     }
 }
 
+/// FLUSHALL (docs/design/deletion.md). It starts a new key index with the few records that stay, and
+/// frees whole segments.
+extension RecordStore {
+    /// Removes all records with timestamps up to `limit`. Listeners learn of the flush, but not of
+    /// its keys.
+    package mutating func flush(upTo limit: HybridTimestamp) -> FlushedMemory {
+        let kept = readRecentRecords(keepingAbove: limit)
+        let oldIndex = exchange(&index, with: KeyIndex(configuration))
+        let oldCollections = collections
+        collections.removeAll()
+        counters.removeAll()
+        commitRecords = []
+        dictionaries.resetCounts()
+        var live: [(address: RecordAddress, size: Int)] = []
+        for slot in kept {
+            let address = RecordAddress(slot: slot)
+            let record = segments.bases.record(address)
+            index.insert(index.hash(of: record), slot, segments.bases)
+            addToCounters(RecordWriter.Source(record), replacing: nil)
+            if record.isCompressed { dictionaries.count(record, by: 1) }
+            live.append((address, record.footprint))
+            guard record.isStub else { continue }
+            // A spilled value is no candidate for eviction.
+            counters.candidates.count(
+                record.key, record.contentType, isTombstone: record.isTombstone,
+                expires: record.hasExpiry, size: -record.size)
+            live.append((record.coldAddress, record.size))
+        }
+        collections.resume(after: oldCollections)
+        let freed = segments.removeAll(except: live)
+        if segments.states[compactor.victim].isFree { compactor.reset() }
+        keyChanges.recordFlush(upTo: limit)
+        return FlushedMemory(index: oldIndex, segments: freed, collections: oldCollections)
+    }
+
+    /// Returns the index slots of the records above `limit`, and adds the latest of the others to
+    /// the history of versions.
+    private mutating func readRecentRecords(keepingAbove limit: HybridTimestamp) -> [UInt64] {
+        let recent = RecentZones(in: segments.states, above: limit)
+        versionHistory.markUncertain(upTo: recent.floor)
+        var kept: [UInt64] = []
+        for zone in recent.zones {
+            var offset = zone.offsets.lowerBound
+            while offset < zone.offsets.upperBound {
+                let address = RecordAddress(segment: zone.segment, offset: offset)
+                let record = segments.bases.record(address)
+                offset += record.footprint
+                guard record.clock > recent.floor,
+                    !segments.states[zone.segment].dead.contains(address.offset)
+                else { continue }
+                if record.clock <= limit {
+                    versionHistory.insert(versionOf: record)
+                } else if let slot = index.slot(at: address, index.hash(of: record)) {
+                    // Without a slot, the record is being spilled and has a stub.
+                    kept.append(slot.pointee)
+                }
+            }
+        }
+        costlyInvariant(
+            kept.count == countRecords(above: limit), rule: "T4",
+            "a flush up to \(limit) keeps \(kept.count) of \(countRecords(above: limit)) later records"
+        )
+        return kept
+    }
+
+    private func countRecords(above limit: HybridTimestamp) -> Int {
+        var count = 0
+        for partition in Partition.all {
+            forEachRecord(in: partition) { if $0.clock > limit { count += 1 } }
+        }
+        return count
+    }
+}
+
 /// Eviction under memory pressure (rule E1). Any version would be accepted for an absent key, even
 /// one older than the evicted value, so the store records the timestamp of each evicted record. It
 /// rejects writes up to that timestamp and reports the timestamp to readers.
@@ -1185,14 +1276,15 @@ extension RecordStore {
         for partition in Partition.all { evictor.history.raiseFloor(partition, to: clock) }
     }
 
-    /// Evicts values that have expired or were not read recently while memory use is above
-    /// `evictionThresholds.soft`, scanning about `bytes` bytes. Writes already evict as much as
-    /// they need, so this is for idle time. Returns the bytes scanned, or 0 if there was nothing to
-    /// do.
+    /// Evicts values that have expired or were not read recently, scanning about `bytes` bytes. It
+    /// makes room below `evictionThresholds.soft` for the writes of the next tick, so that they need
+    /// not evict. Returns the bytes scanned, or 0 if there was nothing to do.
     @discardableResult
     package mutating func evict(budget bytes: Int, now: GrepvineTime) -> Int {
         self.now = now
-        return configuration.evictsOrSpills ? evict(bytes, for: 0) : 0
+        guard configuration.evictsOrSpills else { return 0 }
+        let headroom = isEvicting ? min(evictor.bytesPerTick, capacity / 64) : 0
+        return evict(bytes, for: headroom)
     }
 
     /// Whether the key is in the ghost queue, so that a larger store would still hold it.
@@ -1205,14 +1297,32 @@ extension RecordStore {
         if isEvicting { evictor.request(bytes) }
     }
 
-    /// Lets the records of a partition survive the next eviction scan.
-    package mutating func markAsRead(in partition: Partition) {
-        index.forEachSlot(in: partition) { $0.markAsRead() }
+    /// Lets the records of these partitions survive the next eviction scan. In a large store,
+    /// `continueMarking` does most of the work.
+    package mutating func markAsRead(in partitions: PartitionSet) {
+        evictor.unmarked.formUnion(partitions)
+        continueMarking()
+    }
+
+    /// The number of records that one call marks as read, in about half a millisecond.
+    private static let marksPerSlice = 64 << 10
+
+    /// Returns whether another call is needed.
+    @discardableResult
+    package mutating func continueMarking() -> Bool {
+        var marked = 0
+        while marked < Self.marksPerSlice, let partition = evictor.unmarked.popFirst() {
+            index.forEachSlot(in: partition) { $0.markAsRead() }
+            marked += keys(in: partition)
+        }
+        return !evictor.unmarked.isEmpty
     }
 
     /// Ages the estimates that eviction keeps. Call about ten times per second.
     package mutating func tickEviction() {
-        if configuration.memoryLimit != nil { evictor.tick(capacity: capacity) }
+        guard configuration.memoryLimit != nil else { return }
+        evictor.tick()
+        if isEvicting, mayLackRoom(for: 0) { evictor.history.prepareNextPage() }
     }
 
     /// Takes the steps that `RoomStep.next` chooses for records of `size` bytes.
@@ -1266,14 +1376,22 @@ extension RecordStore {
     private mutating func evictInProportion(to size: Int) {
         guard needsRoom(for: size) else { return evictor.didFindRoom() }
         let isUrgent = lastingBytes + size > evictionThresholds.hard
-        if let debt = evictor.charge(size, isUrgent: isUrgent) { evict(debt, for: size) }
+        guard let debt = evictor.charge(size, isUrgent: isUrgent) else { return }
+        let isPaced = isEvicting && !isUrgent && evictor.requestedBytes == 0
+        evict(
+            debt, for: size, freeingAtMost: isPaced ? EvictionScanState.share(forDebt: debt) : .max)
     }
 
     @discardableResult
-    private mutating func evict(_ budget: Int, for size: Int) -> Int {
+    private mutating func evict(_ budget: Int, for size: Int, freeingAtMost share: Int = .max)
+        -> Int
+    {
         guard evictor.mode != .paused else { return 0 }
+        let initialBytes = lastingBytes
         var (scanned, mayDemote) = (0, demotion.isEnabled && isEvicting)
-        while scanned < budget, needsRoom(for: size), !evictor.notices.isFull {
+        while scanned < budget, needsRoom(for: size), initialBytes - lastingBytes < share,
+            !evictor.notices.isFull
+        {
             if scanned == 0, expiryScan.idleAt != now, expire(budget: 64, now: now) == 0 {
                 expiryScan.idleAt = now
             }
@@ -2003,6 +2121,7 @@ extension RecordStore {
         let size = record.stubSize
         guard let stub = segments.append(size, to: .stubs) else { return nil }
         record.writeStub(at: segments.bases.pointer(stub), of: address)
+        segments.didWrite(at: stub)
         counters.candidates.count(record, by: -1)
         return stub
     }
@@ -2143,7 +2262,8 @@ extension RecordStore {
         guard isEvicting, configuration.compression != .always else { return true }
         let bytes = segments.states.reduce(0) { $0 + ($1.isInSmallQueue ? $1.liveBytes : 0) }
         return bytes > liveBytes / 4
-            && (evictor.evicted.excessBytes < capacity || evictor.ghosts.smallQueueShare > 0.25)
+            && (evictor.recentlyEvictedBytes < capacity / 2
+                || evictor.ghosts.smallQueueShare > 0.25)
     }
 
     /// Whether the store evicts, and takes so many writes that LZ4 HC needs over 2 % of a core.
@@ -2246,16 +2366,19 @@ extension RecordStore {
         let start = segments.states[number].compression.examined
         let range = start..<min(segment.tail, start + CompressionState.probeBytes)
         compressor.trust(range)
+        // A cache compresses on the node's thread when it copies records, and its clients wait.
+        let isHurried = isInline && isEvicting
+        let isFast = isHurried || compressesFast
         let (work, cost) =
             if start < compressor.probedEnd,
                 let dictionary = dictionaries.all[id: compressor.dictionaryID]
             {
-                batch(in: number, from: start, bytes: bytes, dictionary)
+                batch(in: number, from: start, bytes: bytes, dictionary, isFast: isFast)
             } else {
-                probe(range)
+                probe(range, mayTrain: !isHurried || dictionaries.all.isEmpty)
             }
         return CompressionJob(
-            number: number, segment: segment, retired: dictionaries.retired, isFast: compressesFast,
+            number: number, segment: segment, retired: dictionaries.retired, isFast: isFast,
             work: work, cost: cost)
     }
 
@@ -2288,13 +2411,16 @@ extension RecordStore {
         .min { states[$0].queuePosition < states[$1].queuePosition }
     }
 
-    private func probe(_ range: Range<Int>) -> (CompressionJob.Work, cost: Int) {
+    private func probe(_ range: Range<Int>, mayTrain: Bool) -> (CompressionJob.Work, cost: Int) {
         let active = dictionaries.active
         let cost = range.count / CompressionState.scanSpeedup
         if !compressor.trains, let current = active[id: compressor.dictionaryID] {
             return (.probe(range, candidates: [current], newSize: 0), cost)
         }
-        return (.probe(range, candidates: [.empty] + active, newSize: newDictionarySize), cost)
+        return (
+            .probe(range, candidates: [.empty] + active, newSize: mayTrain ? newDictionarySize : 0),
+            cost
+        )
     }
 
     /// The size limit of a further dictionary in bytes; 0 if there is no room for one.
@@ -2308,7 +2434,7 @@ extension RecordStore {
 
     /// Selects the next records of the victim, and counts them as examined.
     private mutating func batch(
-        in number: Int, from start: Int, bytes: Int, _ dictionary: ValueDictionary
+        in number: Int, from start: Int, bytes: Int, _ dictionary: ValueDictionary, isFast: Bool
     ) -> (CompressionJob.Work, cost: Int) {
         var progress = segments.states[number].compression
         let sparesRead =
@@ -2333,7 +2459,7 @@ extension RecordStore {
         }
         segments.updateCompression(number) { $0 = progress }
         let blockCompressor = compressor.beginBatch(
-            of: cost, with: dictionary.content, isFast: compressesFast)
+            of: cost, with: dictionary.content, isFast: isFast)
         return (
             .batch(offsets, dictionary, blockCompressor),
             max(cost, (progress.examined - start) / CompressionState.scanSpeedup)

@@ -20,7 +20,7 @@ package struct StoreStatistics: Hashable, Sendable {
     /// The bytes of replaced or removed records that await compaction.
     package var deadBytes: Int
     package var indexBytes: Int
-    /// The total bytes allocated: segments, the spare segment, indexes and dead-record bitmaps.
+    /// The total bytes allocated: segments, spare segments, indexes and dead-record bitmaps.
     /// Includes pages of open segments that have not been touched yet.
     package var allocatedBytes: Int
     /// The bytes copied by compaction since startup.

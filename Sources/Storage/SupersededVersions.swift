@@ -27,6 +27,8 @@ struct SupersededVersions: ~Copyable {
     /// huge page.
     private static let entryBytes = 64
 
+    /// The timestamp up to which a flush has removed versions without recording them.
+    private var floor = HybridTimestamp(rawValue: 0)
     /// The table's memory, mapped on first use.
     private var memory: MemorySegment?
     private var entries: UnsafeMutableRawPointer?
@@ -66,6 +68,10 @@ struct SupersededVersions: ~Copyable {
         entry.pointee.maxDisplaced = max(entry.pointee.maxDisplaced, version.clock)
     }
 
+    /// Makes the result of `contains` unknown for all versions up to a timestamp that are not in the
+    /// table.
+    mutating func markUncertain(upTo clock: HybridTimestamp) { floor = max(floor, clock) }
+
     @inline(__always)
     private mutating func allocatedEntry(of version: GrepvineVersion) -> UnsafeMutablePointer<Entry>
     {
@@ -99,7 +105,7 @@ struct SupersededVersions: ~Copyable {
     func contains(_ version: GrepvineVersion, isFromThisBoot: Bool) -> Bool? {
         guard let start else { return nil }
         if pending[..<pendingCount].contains(version) { return true }
-        var maxDisplaced = isFromThisBoot ? HybridTimestamp(rawValue: 0) : start
+        var maxDisplaced = isFromThisBoot ? floor : max(floor, start)
         if let entry = entry(of: version)?.pointee {
             if entry.contains(version) { return true }
             maxDisplaced = max(maxDisplaced, entry.maxDisplaced)

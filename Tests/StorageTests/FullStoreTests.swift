@@ -43,6 +43,15 @@ struct FullStoreTests {
             }
         }
 
+        /// Does the background work of 100 ms.
+        func tick(isSearched: Bool) {
+            let now = GrepvineTime(milliseconds: 0)
+            test.store.tickEviction()
+            test.store.evict(budget: 4 << 20, now: now)
+            test.store.compact(budget: 1 << 20, now: now)
+            test.store.tickIndexing(isSearched: isSearched)
+        }
+
         func isCompressed(_ number: Int) -> Bool {
             test.dictionaryID(of: GrepvineKey("key-\(number)")) != nil
         }
@@ -107,8 +116,8 @@ struct FullStoreTests {
         #expect((0..<100).allSatisfy(cache.isCompressed))
         #expect(cache.test.compression.values <= 400)
         #expect(cache.use(0..<100) == 0)
-        // At rest, the unread values stay too.
-        for _ in 0..<6 { cache.test.store.tickEviction() }
+        // After ten seconds of rest, the unread values stay too.
+        for _ in 0..<100 { cache.test.store.tickEviction() }
         cache.test.compressAll()
         #expect(cache.test.compression.values > 400)
     }
@@ -137,9 +146,7 @@ struct FullStoreTests {
     func indexBudget(evicts: Bool) throws {
         let cache = Cache(evicts: evicts)
         for number in 0..<6000 { cache.write(number) }
-        for _ in 0..<60 { cache.test.store.tickIndexing() }
-        #expect((cache.test.store.nextToIndex() == nil) == evicts)
-        for _ in 0..<6 { cache.test.store.tickEviction() }
+        for _ in 0..<60 { cache.tick(isSearched: true) }
         let (keys, used) = (cache.test.liveKeys, cache.test.store.usedBytes)
         while let job = cache.test.store.nextToIndex() {
             let bytes = [UInt8](repeating: 1, count: try #require(job.maxBytes))
@@ -152,6 +159,41 @@ struct FullStoreTests {
         #expect(statistics.liveKeys == keys && statistics.allocatedBytes <= 4 << 20)
         let usedAfter = cache.test.store.usedBytes
         #expect(usedAfter == used)
+    }
+
+    @Test("a cache gives up values for indexes only while it is searched, and rejects no write")
+    func earnedIndexes() throws {
+        let cache = Cache()
+        for number in 0..<6000 { cache.write(number) }
+        for _ in 0..<200 { cache.tick(isSearched: false) }
+        let unsearchedKeys = cache.test.liveKeys
+        #expect(cache.test.store.nextToIndex() == nil)
+
+        for number in 6000..<6030 {
+            cache.test.store.tickIndexing(isSearched: true)
+            #expect(cache.write(number))
+        }
+        for _ in 0..<100 { cache.tick(isSearched: true) }
+        #expect(
+            (unsearchedKeys * 85 / 100..<unsearchedKeys * 92 / 100).contains(cache.test.liveKeys))
+        let job = try #require(cache.test.store.nextToIndex() as SegmentIndexingJob?)
+        let index = try #require(SerializedSearchIndex(parts: [[1]], covered: job.snapshot.tail))
+        #expect(cache.test.attach(index, to: job))
+
+        for _ in 0..<2 { cache.tick(isSearched: false) }
+        #expect(cache.test.statistics.searchIndexBytes == 0 && !cache.test.attach(index, to: job))
+        for number in 7000..<8000 { cache.write(number) }
+        #expect(cache.test.liveKeys > unsearchedKeys * 98 / 100)
+    }
+
+    @Test("background eviction makes room for the next writes")
+    func headroom() {
+        let cache = Cache()
+        for number in 0..<6000 { cache.write(number) }
+        cache.tick(isSearched: false)
+        let evictions = cache.test.statistics.evictions.total
+        for number in 6000..<6040 { cache.write(number) }
+        #expect(cache.test.statistics.evictions.total == evictions)
     }
 
     @Test("a large value finds room among popular keys, and one that cannot fit evicts nothing")

@@ -68,6 +68,28 @@ struct SpillTests {
         }
     }
 
+    @Test("a flush keeps the later values that are on disk")
+    func flush() {
+        var store = Self.store(FakeSegmentLog())
+        let clocks = (0..<4000).map { $0 % 100 == 0 ? 10_000 + $0 : 1 + $0 }
+        for (number, clock) in clocks.enumerated() {
+            #expect(Self.put(number, clock, Self.value(number, clock), in: &store) == .accepted)
+        }
+        _ = store.flush(upTo: HybridTimestamp(rawValue: 9999))
+        let statistics = store.statistics
+        #expect(statistics.liveKeys == 40 && (20_000..<40_000).contains(statistics.coldBytes))
+        for (number, clock) in clocks.enumerated() {
+            let value = Self.get(number, in: &store)?.value
+            #expect(value == (clock >= 10_000 ? Self.value(number, clock) : nil))
+        }
+        // Removing the records one by one must undo all that the flush has counted.
+        for partition in Partition.all {
+            _ = store.discard(partition, upTo: HybridTimestamp(rawValue: .max))
+        }
+        let left = [store.statistics.coldBytes, store.liveBytes, store.counters.candidates.bytes]
+        #expect(left == [0, 0, 0])
+    }
+
     @Test("a store accepts six times its memory limit and returns every value")
     func larger() {
         let log = FakeSegmentLog()

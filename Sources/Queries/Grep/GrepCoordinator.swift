@@ -788,6 +788,12 @@ extension GrepCoordinator {
         var task = makeTask(
             id.number, for: message, in: partitions, of: replica.store.snapshot(),
             reported: skipped.witnessed, timeout: budget, context, replica)
+        // A later page or a confirmation belongs to a grep that has been counted.
+        if message.after == nil, message.position == nil, message.unconfirmed == nil {
+            let owned = context.topology?.partitions(ownedBy: context.id).count ?? 0
+            replica.searchDemand.recordGrep(
+                share: Double(partitions.count) / Double(max(1, owned)), at: context.now.instant)
+        }
         task.newerVersions = newer
         task.compiled = ownGrep?.compiled.take()
         task.allowance = message.allowance
@@ -865,6 +871,7 @@ extension GrepCoordinator {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         retainedBytes = 0
         guard !localSearches.isEmpty else { return }
+        replica.searchDemand.recordActivity(at: context.now.instant)
         let searches = localSearches.sorted { $0.key.number > $1.key.number }
         var slicedBytes = 0
         var freedBytes = 0

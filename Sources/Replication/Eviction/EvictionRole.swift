@@ -87,9 +87,7 @@ struct EvictionRole {
         }
         let owned = topology.partitions(ownedBy: context.id)
         let partitions = isDeferring ? [] : owned + overflowing.elements
-        for partition in partitions where deciding?.contains(partition) == false {
-            store.markAsRead(in: partition)
-        }
+        store.markAsRead(in: PartitionSet(partitions.filter { deciding?.contains($0) == false }))
         deciding = PartitionSet(partitions)
         store.configureEviction(
             owned: owned, deciding: partitions, notifiesOwners: topology.maxOwnersPerPartition > 1)

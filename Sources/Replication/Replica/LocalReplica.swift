@@ -21,6 +21,7 @@ package final class LocalReplica {
     // The following properties may be changed from other files: they do not depend on the records,
     // and keep their own invariants in private fields.
     package var flushSuspensions = FlushSuspensions()
+    package var searchDemand = SearchDemand()
     package var deferredReads = DeferredReads()
     package var partitions = PartitionStates()
     package var moves = LocalMoves()
@@ -244,9 +245,10 @@ extension LocalReplica {
         upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID, _ context: NodeContext
     ) -> Bool {
         flushSuspensions.flushedUpTo = max(flushSuspensions.flushedUpTo, limit)
+        context.perform(.discard(store.flush(upTo: limit)))
+        // No record is left for these calls to drop one by one.
         for partition in Partition.all { reset(partition, upTo: limit) }
         promises.endAll(upTo: limit)
-        store.keyChanges.recordFlush(upTo: limit)
         if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
         return !isPersistent
     }
@@ -429,6 +431,9 @@ extension LocalReplica {
         store.restrictDemotion(to: witnessRole.offered)
         store.use(hugePages: !moves.isUnderLoad)
         maintenance.beginCycle(&store, context)
+        searchDemand.tick(at: context.now.instant)
+        guard context.configuration.indexesForGrep else { return }
+        store.tickIndexing(isSearched: searchDemand.hasEarnedIndexes)
     }
 
     /// The periodic work.
@@ -1140,19 +1145,23 @@ extension LocalReplica {
     /// owner.
     package func sendEvictionNotices(_ context: NodeContext) {
         guard store.hasEvictionNotices else { return }
-        var batches: [NodeID: [UInt8]] = [:]
-        store.takeEvictionNotices().withUnsafeBytes { bytes in
+        let notices = store.takeEvictionNotices()
+        guard let topology = context.topology else { return }
+        var batches = [[UInt8]](repeating: [], count: topology.members.count)
+        let own = topology.position(of: context.id)
+        notices.withUnsafeBytes { bytes in
             var remaining = bytes
             while let (key, _, _, size) = PeerEvictionNotice.first(of: remaining) {
-                for owner in context.topology?.owners(of: Slot(of: key.bytes).partition) ?? []
-                where owner != context.id {
-                    batches[owner, default: []] += remaining.prefix(size)
+                let notice = UnsafeRawBufferPointer(rebasing: remaining[..<size])
+                for owner in topology.ownerIndexes(of: Slot(of: key.bytes).partition)
+                where Int(owner) != own {
+                    batches[Int(owner)] += notice
                 }
                 remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
             }
         }
-        for (owner, batch) in batches.sorted(by: { $0.key < $1.key }) {
-            context.sendEvictionNotices(batch, to: owner)
+        for (member, batch) in zip(topology.members, batches) {
+            context.sendEvictionNotices(batch, to: member.id)
         }
     }
 

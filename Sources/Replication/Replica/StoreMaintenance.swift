@@ -30,7 +30,6 @@ package struct StoreMaintenance {
         expirySlice = expiryBudget / 40
         evictionBudget = 4 << 20
         runSlice(&store, context)
-        if context.configuration.indexesForGrep { store.tickIndexing() }
     }
 
     mutating func runSlice(_ store: inout RecordStore, _ context: NodeContext) {
@@ -48,7 +47,9 @@ package struct StoreMaintenance {
             evictionBudget = done == 0 ? 0 : evictionBudget - done
         }
         let isRewriting = store.continueFullCompaction(budget: 64 << 10)
-        let isFinished = !isRewriting && max(compactionBudget, expiryBudget, evictionBudget) <= 0
+        let isMarking = store.continueMarking()
+        let isFinished =
+            !isRewriting && !isMarking && max(compactionBudget, expiryBudget, evictionBudget) <= 0
         nextSliceAt = isFinished ? .distantFuture : context.now.instant + Self.sliceInterval
     }
 

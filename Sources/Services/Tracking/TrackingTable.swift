@@ -6,7 +6,8 @@ import GrepvineTransport
 /// The owner's side of client-side caching (docs/design/client.md). It remembers which nodes hold
 /// which state of a key, and invalidates a registration as soon as the local replica contradicts it
 /// (rule I2).
-package struct TrackingTable {
+package struct TrackingTable: ~Copyable {
+    private let inPlace = InPlace()
     /// The registration of one key by one tracker.
     private struct Registration {
         let node: NodeID
@@ -92,7 +93,7 @@ package struct TrackingTable {
         }
         guard batch.droppedCount > 0 || batch.hasFlush else { return }
         var isIncomplete = batch.hasFlush
-        for partition in batch.incomplete.elements {
+        for partition in batch.hasFlush ? Array(Partition.all) : batch.incomplete.elements {
             for key in table.keys(in: partition) { check(key, context, replica) }
             isIncomplete = isIncomplete || replica.state(of: partition, context).countsForQuorum
         }

@@ -59,6 +59,14 @@ struct DictionaryTable {
         usage[index].peakValues = max(usage[index].peakValues, usage[index].values)
     }
 
+    /// Stops counting all records.
+    mutating func resetCounts() {
+        statistics.values = 0
+        statistics.savedBytes = 0
+        largeValues = 0
+        for index in usage.indices { usage[index].values = 0 }
+    }
+
     /// Replaces damaged dictionaries with their spare copies, and returns the ids of those for
     /// which that failed.
     mutating func repair() -> [UInt32] {

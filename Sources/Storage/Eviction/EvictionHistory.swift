@@ -15,6 +15,9 @@ struct EvictionHistory {
     private var regions: [Int?] = (0..<Partition.count).map { $0 }
     private var regionCount = Partition.count
     private var buckets = 1
+    /// The length of the table's part that has been given out for prefaulting.
+    private var preparedBytes = 0
+    private var upcoming: HugePageToPrefault?
     /// How many evicted keys the history can record individually, over all partitions.
     private let capacity: Int
     /// Whether nothing has ever been evicted. Writes and reads check this first to skip the lookup.
@@ -151,7 +154,20 @@ struct EvictionHistory {
         guard table == nil, regionCount > 0 else { return }
         buckets = min(Self.maxBuckets, max(1, capacity / Self.ways / regionCount))
         table = MemorySegment(bytes: regionCount * buckets * Self.ways * Self.entryBytes)
+        preparedBytes = 0
     }
+
+    /// Chooses one more page of the table for prefaulting. The first evictions would otherwise touch
+    /// all pages at once.
+    mutating func prepareNextPage() {
+        guard let table, upcoming == nil,
+            let page = HugePageToPrefault(in: table, at: preparedBytes)
+        else { return }
+        upcoming = page
+        preparedBytes += Int(HugePageToPrefault.size)
+    }
+
+    mutating func takeUpcomingPage() -> HugePageToPrefault? { upcoming.take() }
 
     private func words(of partition: Partition) -> UnsafeMutablePointer<UInt64>? {
         guard let table, let region = regions[Int(partition.number)] else { return nil }

@@ -31,6 +31,8 @@ struct EvictionScanState {
     /// The bytes that clients have written to a store that was half full, as a sum that decays
     /// within a few seconds.
     private(set) var recentBytes = 0
+    /// The bytes that were evicted, as a sum that decays in the same way.
+    private(set) var recentlyEvictedBytes = 0
     /// The bytes still to evict for another owner.
     private(set) var requestedBytes = 0
     /// The bytes of the chunks that await deletion, because `volatile-s3fifo` evicted their root.
@@ -39,8 +41,8 @@ struct EvictionScanState {
     private var isDecider = [Bool](repeating: true, count: Partition.count)
     /// The serials of the segments that hold no candidate, by number.
     private var skippedSegments: [Int: UInt64] = [:]
-    private(set) var evicted = TurnoverMeter()
-    var written = TurnoverMeter()
+    /// The partitions whose records have yet to be marked as read.
+    var unmarked = PartitionSet()
     var counts = EvictionCounts()
     var history: EvictionHistory
     var ghosts = GhostQueue()
@@ -119,6 +121,13 @@ struct EvictionScanState {
         debt.add(size * (isUrgent ? Self.urgentScanRatio : Self.scanRatio))
     }
 
+    /// Returns the bytes after whose eviction the writes that owe a scan of `debt` bytes have done
+    /// their share. It exceeds what they have written, so that a backlog shrinks.
+    static func share(forDebt debt: Int) -> Int { debt / scanRatio / 4 * 5 }
+
+    /// The bytes that clients write in a tick, at their recent rate.
+    var bytesPerTick: Int { recentBytes / 32 }
+
     mutating func didFindRoom() { (debt, urgentBytes) = (WorkDebt(), 0) }
 
     mutating func willWrite(_ bytes: Int) { recentBytes += bytes }
@@ -126,17 +135,16 @@ struct EvictionScanState {
     mutating func request(_ bytes: Int) { requestedBytes = max(requestedBytes, bytes) }
 
     mutating func willEvict(_ bytes: Int) {
-        evicted.record(bytes)
+        recentlyEvictedBytes += bytes
         requestedBytes = max(0, requestedBytes - bytes)
     }
 
     /// Counts chunks that have lost their root, or their deletion if `bytes` is negative.
     mutating func countOrphans(_ bytes: Int) { orphanedBytes = max(0, orphanedBytes + bytes) }
 
-    mutating func tick(capacity: Int) {
+    mutating func tick() {
         recentBytes = recentBytes / 32 * 31
-        written.tick(capacity: capacity)
-        evicted.tick(capacity: capacity)
+        recentlyEvictedBytes = recentlyEvictedBytes / 32 * 31
         requestedBytes = requestedBytes / 8 * 7
         orphanedBytes = orphanedBytes / 32 * 31
     }

@@ -18,7 +18,7 @@ extension RecordStore {
     /// Returns a job for the segment with the most unindexed bytes, of the main queue first; nil if
     /// no segment is due or there is no memory for its index.
     package func nextToIndex() -> SegmentIndexingJob? {
-        guard evictor.written.excessBytes <= capacity / 16 else { return nil }
+        guard indexReservation.isComplete else { return nil }
         let compressesSmallQueue = compressesSmallQueue
         var best = (priority: 0, gain: 0, number: 0)
         for (number, state) in segments.states.enumerated() {
@@ -52,8 +52,18 @@ extension RecordStore {
             evictor.mode != .spilling
         else { return built }
         let share = (segments.totals.indexedBytes + added.covered) / Self.bytesPerIndexByte
-        return (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
-            + max(0, built - share - capacity / 24)
+        return indexReservation.part(of: expectedIndexBytes) + max(0, built - share - capacity / 24)
+    }
+
+    private var expectedIndexBytes: Int {
+        (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
+    }
+
+    /// Whether another step of the reservation leaves eviction below its hard threshold.
+    var canGrowIndexReservation: Bool {
+        evictor.mode == .spilling
+            || lastingBytes + indexReservation.step(of: expectedIndexBytes)
+                <= evictionThresholds.hard
     }
 
     /// Returns the number of additional bytes that a new index would cover; 0 if the segment is not

@@ -22,6 +22,13 @@ package struct HugePageToPrefault: Hashable, Sendable {
         guard address > ahead, address < limit else { return nil }
     }
 
+    /// Returns nil unless the segment has the size of a huge page from `offset` on.
+    init?(in segment: MemorySegment, at offset: Int) {
+        address = UInt(bitPattern: segment.base + offset)
+        limit = UInt(bitPattern: segment.base + segment.footprint)
+        guard address + Self.size <= limit else { return nil }
+    }
+
     /// The page to prefault instead while appends are faster than the kernel zeroes memory, so that
     /// two threads would zero the same page. The threads then take every second page each.
     package var alternate: HugePageToPrefault? {

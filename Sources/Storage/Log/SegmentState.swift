@@ -80,6 +80,15 @@ package struct DeadRecordBitmap: Equatable, Sendable {
 
     package init(words: [UInt64] = []) { self.words = words }
 
+    /// Creates a bitmap in which all records below `tail` are dead, except those at `live`.
+    init(below tail: Int, except live: [Int], capacity: Int) {
+        let bits = tail >> 5
+        words = Array(repeating: .max, count: bits >> 6)
+        words.append(1 << UInt64(bits & 63) - 1)
+        words += repeatElement(0, count: (capacity >> 11) + 1 - words.count)
+        for offset in live { words[offset >> 11] &= ~(1 << UInt64(offset >> 5 & 63)) }
+    }
+
     var bytes: Int { words.count * 8 }
 
     package var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }

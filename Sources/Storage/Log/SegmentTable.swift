@@ -11,11 +11,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var freeNumbers: [Int] = []
     /// The number of the open segment of each `SegmentCategory`; 0 for none.
     private var open = InlineArray<5, Int>(repeating: 0)
-    /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
-    private var spare: MemorySegment?
+    /// Freed segments retained for reuse, so that steady writing needs no `mmap` and no page faults.
+    private var spares: [MemorySegment] = []
     /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
     private var spareAge = 0
-    /// Segments with lower serial numbers hold bytes that must go, and never become the spare.
+    /// Segments with lower serial numbers hold bytes that must go, and never become spares.
     private var firstReusableSerial: UInt64 = 0
     let maxSegmentSize: Int
     let firstSegmentSize: Int
@@ -34,8 +34,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
-    /// The huge page that appends will reach next, until the caller takes it for prefaulting.
-    private var upcoming: HugePageToPrefault?
+    /// The huge page that the appends of each `SegmentCategory` will reach next, until the caller
+    /// takes it for prefaulting.
+    private var upcoming = InlineArray<5, HugePageToPrefault?>(repeating: nil)
+    /// The category whose open segment is nearly full, so that its successor should be prefaulted.
+    private var nearlyFull: SegmentCategory?
     private var usesHugePages = true
 
     init(maxSegmentSize: Int, firstSegmentSize: Int) {
@@ -51,12 +54,28 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var maxSharedRecordSize: Int { maxSegmentSize / 8 }
 
     mutating func takeUpcomingPage() -> HugePageToPrefault? {
-        usesHugePages ? upcoming.take() : nil
+        guard usesHugePages else { return nil }
+        for queue in upcoming.indices {
+            if let page = upcoming[queue].take() { return page }
+        }
+        return nil
+    }
+
+    var wantsSpare: Bool { nearlyFull != nil }
+
+    /// Maps the next segment ahead of its use, so that its first page can be prefaulted.
+    mutating func prepareSpare(isAffordable: Bool) {
+        guard let queue = nearlyFull.take(), isAffordable, usesHugePages, spares.isEmpty,
+            let segment = MemorySegment(bytes: maxSegmentSize)
+        else { return }
+        retainAsSpare(segment)
+        upcoming[queue.rawValue] = HugePageToPrefault(in: segment, at: 0)
     }
 
     mutating func use(hugePages: Bool) {
         guard hugePages != usesHugePages else { return }
-        (usesHugePages, upcoming) = (hugePages, nil)
+        usesHugePages = hugePages
+        upcoming = InlineArray(repeating: nil)
         for state in states where hugePages ? !state.isCold : state.isOpen {
             state.segment?.use(hugePages: hugePages)
         }
@@ -79,7 +98,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         if size <= maxSharedRecordSize {
             let number = open[SegmentCategory.new.rawValue]
             if number != 0, states[number].tail + size <= states[number].capacity { return 0 }
-            if let spare, spare.capacity >= size { return 0 }
+            if let spare = spares.last, spare.capacity >= size { return 0 }
         }
         return MemorySegment.footprint(of: newSegmentSize(for: size))
     }
@@ -192,6 +211,16 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         setIndexedBytes(max(0, index.covered - states[number].deadBytes), of: number)
     }
 
+    /// Removes the search index of one segment. Returns false if no segment has one.
+    mutating func removeSearchIndex() -> Bool {
+        guard let number = states.firstIndex(where: { $0.searchIndex != nil }) else { return false }
+        change(number) {
+            $0.searchIndex = nil
+            $0.indexedBytes = 0
+        }
+        return true
+    }
+
     private mutating func setIndexedBytes(_ bytes: Int, of number: Int) {
         totals.indexedBytes += bytes - exchange(&states[number].indexedBytes, with: bytes)
     }
@@ -202,9 +231,34 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         states = [SegmentState()]
         bases.pointers.update(repeating: nil, count: basesCapacity)
         freeNumbers = []
-        spare = nil
+        spares = []
         open = InlineArray(repeating: 0)
         totals = SegmentTotals()
+    }
+
+    /// Marks all records as dead except the given ones, and frees the sealed segments that have none
+    /// of those. Returns the freed segments, so that the caller decides where they are unmapped.
+    mutating func removeAll(except kept: [(address: RecordAddress, size: Int)]) -> [SegmentState] {
+        let keptBySegment = Dictionary(grouping: kept, by: \.address.segment)
+        var removed: [SegmentState] = []
+        for number in states.indices where !states[number].isFree {
+            let live = keptBySegment[number] ?? []
+            guard states[number].isOpen || !live.isEmpty else {
+                removed.append(states[number])
+                free(number)
+                continue
+            }
+            change(number) { state in
+                let covered = state.searchIndex?.covered ?? 0
+                state.deadBytes = live.reduce(state.tail) { $0 - $1.size }
+                state.indexedBytes = live.reduce(0) {
+                    $0 + ($1.address.offset < covered ? $1.size : 0)
+                }
+                state.dead = DeadRecordBitmap(
+                    below: state.tail, except: live.map(\.address.offset), capacity: state.capacity)
+            }
+        }
+        return removed
     }
 
     mutating func allocate(_ size: Int, from number: Int) -> RecordAddress {
@@ -215,10 +269,14 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         }
         states[number].tail += size
         let start = bases.pointer(RecordAddress(segment: number, offset: offset))
-        if let page = HugePageToPrefault(
-            appending: size, at: start, remaining: states[number].capacity - offset)
+        let remaining = states[number].capacity - offset
+        let lead = Int(HugePageToPrefault.size / 2)
+        if let page = HugePageToPrefault(appending: size, at: start, remaining: remaining) {
+            upcoming[states[number].queue.rawValue] = page
+        } else if remaining > lead, remaining - size <= lead, states[number].isOpen,
+            totals.usedBytes >= maxSegmentSize, maxSegmentSize >= 4 * lead
         {
-            upcoming = page
+            nearlyFull = states[number].queue
         }
         totals.usedBytes += size
         if !states[number].isOpen { totals.sealedBytes += size }
@@ -240,14 +298,10 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         let previous = isPersistent && queue == .new ? extent(ofOpen: .new) : nil
         let needed = size + (previous == nil ? 0 : LogMarker.linkSize)
         let segment: MemorySegment?
-        // A snapshot may still be reading the spare.
-        if !isKnownUniquelyReferenced(&spare) { releaseSpare() }
         if isSmall {
             segment = nil
-        } else if let spare, spare.capacity >= needed {
+        } else if let spare = takeSpare(for: needed) {
             segment = spare
-            spare.memo?.clear()
-            releaseSpare()
         } else {
             let bytes = max(newSegmentSize(for: size), needed + MemorySegment.padding)
             segment = MemorySegment(bytes: bytes, usesHugePages: usesHugePages)
@@ -380,21 +434,41 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var recountedTotals: SegmentTotals {
         var recount = SegmentTotals()
         for state in states where !state.isFree { recount.count(state, by: 1) }
-        recount.mappedBytes += spare?.footprint ?? 0
+        recount.mappedBytes += spareBytes
         return recount
     }
 
-    /// Retains a freed segment as the spare if it is full-sized.
+    /// The memory of the segments that are retained for reuse.
+    var spareBytes: Int { spares.count * MemorySegment.footprint(of: maxSegmentSize) }
+
+    /// Compaction frees segments in bursts. That matters for those that are too small for a huge
+    /// page, whose page faults took a seventh of a full cache's CPU time.
+    private var maxSpares: Int { maxSegmentSize < HugePageToPrefault.size ? 3 : 1 }
+
+    /// Returns a spare with room for `size` bytes, if there is one.
+    private mutating func takeSpare(for size: Int) -> MemorySegment? {
+        while spares.last?.capacity ?? 0 >= max(1, size) {
+            var spare = spares.removeFirst()
+            totals.mappedBytes -= spare.footprint
+            // A snapshot may still be reading it.
+            guard isKnownUniquelyReferenced(&spare) else { continue }
+            spare.memo?.clear()
+            return spare
+        }
+        return nil
+    }
+
+    /// Retains a freed segment as a spare if it is full-sized.
     private mutating func retainAsSpare(_ segment: MemorySegment?) {
-        guard spare == nil, let segment,
+        guard spares.count < maxSpares, let segment,
             segment.footprint == MemorySegment.footprint(of: maxSegmentSize)
         else { return }
-        spare = segment
+        spares.append(segment)
         spareAge = 0
         totals.mappedBytes += segment.footprint
     }
 
-    /// Releases the spare (a freed segment retained for reuse) after about five seconds, along with
+    /// Releases the spares (freed segments retained for reuse) after about five seconds, along with
     /// the unused pages of open segments, which may be reused spares. Call about ten times per
     /// second.
     mutating func releaseIdleSpare() {
@@ -404,7 +478,10 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         releaseSpare()
     }
 
-    mutating func releaseSpare() { totals.mappedBytes -= spare.take()?.footprint ?? 0 }
+    mutating func releaseSpare() {
+        totals.mappedBytes -= spareBytes
+        spares = []
+    }
 
     /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
     /// small store uses little memory.

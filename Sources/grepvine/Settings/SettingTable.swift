@@ -88,7 +88,8 @@ extension Setting {
         Setting(
             key: "grep.index", .choice(["on", "off"]), to: \.node.indexesForGrep, .storage,
             "Whether to index data that has stopped changing, to speed up grep. Takes memory of "
-                + "about a sixth of the data size; results are the same either way. With"
+                + "about a sixth of the data size; results are the same either way. A cache"
+                + " indexes only after a few seconds of repeated greps. With"
                 + " off, the coordinator usually searches its own partitions for a literal, which"
                 + " is slower for escaped or encoded values."),
         Setting(
