@@ -78,6 +78,7 @@ install: release ## install the binary, manual page and shell completions under 
 
 dist: release ## build the release archive, the Debian package and their checksums in dist/
 	@Scripts/install-packages.sh binutils dpkg-dev libdeflate-tools
+	@Scripts/install-packages.sh bolt-19 libbolt-19-dev || true
 	Scripts/dist.sh .build/release dist
 
 test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests

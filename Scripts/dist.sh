@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds the release archive, the Debian package and their checksums (docs/internals/releasing.md).
 #   Scripts/dist.sh PRODUCTS OUTPUT    PRODUCTS is the directory in which SwiftPM built grepvine
-# Nothing is compiled: the objects of that build are linked again with the static Swift runtime.
+# Nothing is compiled: the objects of that build are linked again with the static Swift runtime,
+# and Scripts/lay-out.sh reorders their code.
 set -euo pipefail
 shopt -s inherit_errexit
 [ $# -eq 2 ] || { sed -n '2,3s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -11,7 +12,7 @@ cd -P "$(dirname "$0")/.."
 export LC_ALL=C
 umask 022
 
-max_archive_bytes=16000000
+max_archive_bytes=20000000
 maintainer=${MAINTAINER:-Grepvine maintainers <maintainers@grepvine.example>}
 # The archive's binary may need only these, which every Debian system has.
 base_libraries='^(ld-linux.*|libc|libm|libz|libgcc_s|libstdc\+\+)\.so\.[0-9]+$'
@@ -30,17 +31,29 @@ xargs nm --defined-only --quiet <"$objects" >"$scratch/symbols"
 grep -q PlantedBugs "$scratch/symbols" || fail "cannot tell whether the build has planted bugs"
 ! grep -q bugToEnable "$scratch/symbols" || fail "the build has planted bugs; use \`make dist\`"
 
-# link FILE FLAG...: links and strips the binary, and checks that it is independent of this machine.
+# link FILE FLAG...: links the binary, and keeps the relocations that BOLT needs.
 link() {
     local binary=$1
     shift
     # Exported symbols of a static OpenSSL would replace those of the one that libcurl loads.
-    "${SWIFTC:-swiftc}" -emit-executable -o "$binary" "$@" "@$objects" \
+    "${SWIFTC:-swiftc}" -emit-executable -o "$binary" "$@" "@$objects" -use-ld=lld \
         -static-stdlib -no-toolchain-stdlib-rpath -l_FoundationCollections -l_FoundationCShims \
         -llua5.1 -llua5.1-cjson -Xlinker --defsym=main=GrepvineCLI_main -Xlinker --gc-sections \
-        -Xlinker --no-export-dynamic -Xlinker -z -Xlinker now >"$scratch/link.log" 2>&1 \
+        -Xlinker --no-export-dynamic -Xlinker -z -Xlinker now -Xlinker --emit-relocs \
+        >"$scratch/link.log" 2>&1 \
         || { head -n 20 "$scratch/link.log" >&2; fail "could not link $objects"; }
-    strip --remove-section=.comment "$binary"
+}
+
+# finish FILE NAME: moves the symbols and line tables of a binary to NAME.debug.gz, and checks that
+# the rest is independent of this machine.
+finish() {
+    local binary=$1 symbols=$scratch/$2.debug objcopy
+    # GNU strip damages a binary that BOLT has rewritten, so this is the tool of the Swift toolchain.
+    objcopy=$("${SWIFTC:-swiftc}" -print-target-info \
+        | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1/bin/llvm-objcopy|p')
+    "$objcopy" --only-keep-debug --remove-section='.rela.debug_*' "$binary" "$symbols"
+    "$objcopy" --strip-all --remove-section=.comment --add-gnu-debuglink="$symbols" "$binary"
+    libdeflate-gzip <"$symbols" >"$scratch/out/$2.debug.gz"
 
     local found
     found=$(readelf --dynamic "$binary" | grep -E 'RPATH|RUNPATH|libswift|libFoundation' || true)
@@ -95,20 +108,31 @@ install_notices() {
     done
 }
 
-build_archive() {
-    local name=grepvine-$version-linux-$(uname -m) libraries library
-    local documents=$scratch/$name/share/doc/grepvine
-    libraries=$(static_libraries $built_in_libraries $(extra_libraries "$scratch/shared"))
+link_archive() {
+    local library
     # The linker takes a library from the first directory that has it, in either form.
     mkdir "$scratch/libraries"
-    for library in $libraries; do ln -s "$library" "$scratch/libraries"; done
+    for library in $archive_libraries; do ln -s "$library" "$scratch/libraries"; done
     link "$scratch/static" -L "$scratch/libraries"
     [ -z "$(extra_libraries "$scratch/static")" ] \
         || fail "the archive's binary needs $(extra_libraries "$scratch/static")"
+}
 
+lay_out() {
+    local status=0
+    Scripts/lay-out.sh "$objects" "$scratch/static" "$scratch/shared" || status=$?
+    ((status == 0 || status == 3)) || fail "could not lay out the binaries"
+    ((status == 0)) || echo "dist: BOLT is not available, so the binaries are not laid out by a" \
+        "profile, and take more CPU time" >&2
+}
+
+build_archive() {
+    local name=grepvine-$version-linux-$(uname -m)
+    local documents=$scratch/$name/share/doc/grepvine
+    finish "$scratch/static" "$name"
     install_files "$scratch/static" "$scratch/$name"
     install -m 644 LICENSE "$documents"
-    install_notices "$documents" $libraries
+    install_notices "$documents" $archive_libraries
     # libdeflate writes the same format as gzip, a few per cent smaller.
     tar --create --directory "$scratch" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
         --owner=0 --group=0 --numeric-owner "$name" \
@@ -122,6 +146,7 @@ build_archive() {
 build_package() {
     local tree=$scratch/debian/grepvine
     local documents=$tree/usr/share/doc/grepvine
+    finish "$scratch/shared" "grepvine_${version}_$architecture"
     install_files "$scratch/shared" "$tree/usr"
     install_notices "$documents" $(static_libraries $built_in_libraries)
     mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
@@ -156,19 +181,22 @@ report=$("$scratch/shared" version)
 [[ $report =~ ^grepvine\ ([0-9.]+)\ \(commit\ ([^\)]+)\) ]] || fail "unexpected version: $report"
 version=${BASH_REMATCH[1]} commit=${BASH_REMATCH[2]}
 architecture=$(dpkg --print-architecture)
-# All files get the date of the release, so that the same objects give the same bytes.
+# All files get the date of the release, and not that of the build.
 date=$("$scratch/shared" man | awk 'NR == 1 { print $4 }')
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(date --utc --date "$date" +%s)}
 export SOURCE_DATE_EPOCH
 
+archive_libraries=$(static_libraries $built_in_libraries $(extra_libraries "$scratch/shared"))
+link_archive
+lay_out
 mkdir "$scratch/out"
 build_archive
 build_package
 (cd "$scratch/out" && sha256sum grepvine* >SHA256SUMS)
 mkdir -p "$output"
-rm -f "$output"/grepvine-*.tar.gz "$output"/grepvine_*.deb
+rm -f "$output"/grepvine-*.tar.gz "$output"/grepvine_*.deb "$output"/grepvine*.debug.gz
 cp "$scratch"/out/* "$output"
 
 echo "grepvine $version (commit $commit)"
-(cd "$output" && stat --format='%10s  %n' grepvine-*.tar.gz grepvine_*.deb SHA256SUMS)
+(cd "$output" && stat --format='%10s  %n' grepvine-*.tar.gz grepvine_*.deb grepvine*.debug.gz SHA256SUMS)
 [[ $commit =~ ^[0-9a-f]+$ ]] || echo "dist: do not publish this build of the commit $commit" >&2

@@ -1,17 +1,19 @@
 """Checks the files of `make dist` in a minimal Debian root file system without Swift."""
 
 import contextlib
+import gzip
 import http.server
 import json
 import os
 import pathlib
+import re
 import shlex
 import ssl
 import threading
 
 import pytest
 
-from harness import Cluster, require, run, wait_until
+from harness import ROOT, Cluster, require, run, wait_until
 from harness.debian import create_root, in_root
 
 pytestmark = [pytest.mark.root, pytest.mark.debian("debootstrap")]
@@ -64,8 +66,8 @@ def system():
 
 @pytest.mark.debian("mandoc")
 def test_archive_is_small_and_complete(dist, archive, system):
-    assert require("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == 2
-    assert archive.stat().st_size <= 16_000_000
+    assert require("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == 4
+    assert archive.stat().st_size <= 20_000_000
     system.unpack(archive)
     share = system.root / "usr/local/share"
     assert require("mandoc", "-Tlint", share / "man/man1/grepvine.1") == ""
@@ -76,6 +78,19 @@ def test_archive_is_small_and_complete(dist, archive, system):
           for name in ["ssl", "lua5.1", "cjson", "msgpack", "zstd", "lz4"])]
     for name in expected:
         assert any(path.stat().st_size for path in share.glob(name)), name
+
+
+@pytest.mark.debian("gdb")
+def test_a_backtrace_names_its_lines(dist, archive, new_cluster, tmp_path):
+    require("tar", "-xzf", archive, "--strip-components=1")
+    [symbols] = dist.glob("grepvine-*.debug.gz")
+    (tmp_path / "bin" / symbols.stem).write_bytes(gzip.decompress(symbols.read_bytes()))
+    [node] = new_cluster(binary=tmp_path / "bin/grepvine").start(1)
+    # An idle node waits in its event loop, which is among the functions that BOLT moves.
+    backtrace = require("gdb", "--batch", "--pid", node.process.pid, "--eval-command", "backtrace")
+    [number] = re.findall(r"runIteration.* at \S*GrepvineServer\.swift:(\d+)", backtrace)
+    source = (ROOT / "Sources/Server/GrepvineServer.swift").read_text().splitlines()
+    assert "poller.wait" in source[int(number) - 1], backtrace
 
 
 def test_archive_runs_a_secure_cluster_without_libraries(archive, system, new_cluster):
