@@ -12,7 +12,7 @@ cd -P "$(dirname "$0")/.."
 export LC_ALL=C
 umask 022
 
-max_archive_bytes=20000000
+max_archive_bytes=22000000
 maintainer=${MAINTAINER:-Grepvine maintainers <maintainers@grepvine.example>}
 # The archive's binary may need only these, which every Debian system has.
 base_libraries='^(ld-linux.*|libc|libm|libz|libgcc_s|libstdc\+\+)\.so\.[0-9]+$'

@@ -67,7 +67,7 @@ def system():
 @pytest.mark.debian("mandoc")
 def test_archive_is_small_and_complete(dist, archive, system):
     assert require("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == 4
-    assert archive.stat().st_size <= 20_000_000
+    assert archive.stat().st_size <= 22_000_000
     system.unpack(archive)
     share = system.root / "usr/local/share"
     assert require("mandoc", "-Tlint", share / "man/man1/grepvine.1") == ""

@@ -19,6 +19,11 @@ struct MultiKeyResult {
             existed += offset == nil ? 0 : 1
             return
         }
+        if case .retained = result {
+            parts += 1
+            existed += 1
+            return
+        }
         guard case .response(let response) = result else {
             isAbandoned = true
             return

@@ -1181,14 +1181,19 @@ extension RedisConnection {
         output: inout IOBuffer
     ) {
         lastActivityTime = node.now
-        var record: RecordView?
-        if case .value(let start) = reply.kind { record = replies.record(at: start) }
+        let record: RecordView? =
+            switch reply.kind {
+            case .ok, .absent: nil
+            case .value(let start): replies.record(at: start)
+            case .retained(let index): replies.retained[index].view
+            }
         guard let (format, version, command) = queue.removeIfOldest(reply.number) else {
             let isReceived =
-                if case .ok = reply.kind {
-                    queue.receive(.response(Self.written), reply.number)
-                } else {
-                    queue.receive(record: record, reply.number)
+                switch reply.kind {
+                case .ok: queue.receive(.response(Self.written), reply.number)
+                case .absent, .value: queue.receive(record: record, reply.number)
+                case .retained(let index):
+                    queue.receive(retained: replies.retained[index], reply.number)
                 }
             if isReceived, queue.isReady { flush(&output, node: node) }
             return
@@ -1317,7 +1322,7 @@ extension RedisConnection {
         let start = output.count
         if queue.needsCombining(count) {
             guard combine(count, of: nil, into: &output, node: node) else { return false }
-        } else if case .fetched = queue[0].result {
+        } else if queue.isFetched(at: 0) {
             queue.withValue(at: 0) {
                 encoder.append($0, queue[0].format, queue[0].version, to: &output)
             }
@@ -1393,6 +1398,9 @@ extension RedisConnection {
         deferred = DeferredCommands()
         queue.removeAll()
     }
+
+    /// Copies the values that waiting replies read in the store, so that they keep no segment alive.
+    package func releaseSegments() { queue.releaseSegments() }
 
     /// Releases the memory that earlier commands have needed. Call this when the buffers are empty.
     package func shrink() {

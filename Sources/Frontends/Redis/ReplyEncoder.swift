@@ -50,7 +50,7 @@ struct ReplyEncoder {
             if case .grep(let grep) = part.format {
                 GrepCommands.append(grep, part.version, to: &output)
             }
-        case .response, .fetched, .shared, .abandoned, nil:
+        case .response, .fetched, .retained, .shared, .abandoned, nil:
             preconditionFailure("cannot encode a reply for \(part)")
         }
     }

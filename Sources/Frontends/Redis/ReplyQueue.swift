@@ -42,6 +42,8 @@ struct ReplyQueue: ~Copyable {
         /// The result of a fast-path read: the offset of its record in the queue's buffer, or nil
         /// if the key does not exist.
         case fetched(offset: Int32?)
+        /// The result of a fast-path read of a large value.
+        case retained(RetainedRecord)
         /// The result of a key scan or count.
         indirect case page(KeyspaceQueryResult)
         /// The text of CLIENT LIST or CLIENT INFO.
@@ -233,6 +235,25 @@ struct ReplyQueue: ~Copyable {
         return true
     }
 
+    /// Stores the result of a fast-path read of a large value, without copying it.
+    mutating func receive(retained record: RetainedRecord, _ number: UInt64) -> Bool {
+        receive(.retained(record), size: record.view.valueLength, number)
+    }
+
+    /// Whether the request at `position` has the result of a fast-path read.
+    func isFetched(at position: Int) -> Bool {
+        switch parts[head + position].result {
+        case .fetched, .retained: true
+        default: false
+        }
+    }
+
+    func releaseSegments() {
+        for index in head..<parts.count {
+            if case .retained(let record) = parts[index].result { record.releaseSegment() }
+        }
+    }
+
     /// Calls `body` with the value that the request at `position` has read, or with nil if the key
     /// does not exist. Does nothing for any other result.
     func withValue(at position: Int, _ body: (FetchedValue?) -> Void) {
@@ -243,6 +264,7 @@ struct ReplyQueue: ~Copyable {
                 body(
                     FetchedValue(RecordView(start: $0.baseAddress.unsafelyUnwrapped + Int(offset))))
             }
+        case .retained(let record): withExtendedLifetime(record) { body(FetchedValue(record.view)) }
         case .response(.entry(let entry)): FetchedValue.with(entry, body)
         default: break
         }

@@ -56,10 +56,10 @@ package final class ClientReplies {
     }
 
     /// Adds the fast-path reply to a read that found a value.
-    func add(_ record: RecordView, to id: RequestID) {
+    func add(_ record: RecordView, of store: borrowing RecordStore, to id: RequestID) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
         endReservation(of: id, replySize: record.valueLength)
-        fastPath.append(record, to: id)
+        fastPath.append(record, of: store, to: id)
     }
 
     /// Releases the memory that is reserved for the reply to a request, if any.

@@ -898,7 +898,9 @@ extension ReadPath {
         // The reply releases the key, unless the read goes on to fetch chunks.
         context.replies.order.markBusy(id.keyOrderTicket)
         let isStale = !context.isUnreplicated(hash.partition)
-        reply(with: found, mayBeStale: isStale, to: id, as: command, usesFastReply: true, context)
+        reply(
+            with: found, mayBeStale: isStale, to: id, as: command, usesFastReply: true, context,
+            replica)
         return true
     }
 
@@ -1194,20 +1196,20 @@ extension ReadPath {
         }
         Self.reply(
             with: found, mayBeStale: !read.isLocalOwner && read.level == .one, to: read.request,
-            as: command, usesFastReply: read.usesFastReply, context)
+            as: command, usesFastReply: read.usesFastReply, context, replica)
     }
 
     @inline(__always)
     private static func reply(
         with found: RecordView?, mayBeStale: Bool, to id: RequestID, as command: AtomicCommand?,
-        usesFastReply: Bool, _ context: NodeContext
+        usesFastReply: Bool, _ context: NodeContext, _ replica: LocalReplica
     ) {
         if let command, let reply = found?.reply(to: command, context) {
             context.reply(.atomic(reply, .zero), to: id)
         } else if usesFastReply, let found, !found.contentType.isChunked,
             found.valueLength <= maxFastPathValueSize
         {
-            context.replies.add(found, to: id)
+            context.replies.add(found, of: replica.store, to: id)
         } else if usesFastReply, found == nil {
             context.replies.add(fastPath: .absent, to: id)
         } else {

@@ -67,6 +67,7 @@ package final class Outbox {
             max(count - mark, payload.count) > Self.maxBatchFrameSize
                 || (open.kind == PeerMessageKind.promiseRelease.rawValue)
                     != (kind == .promiseRelease)
+                || payload.count >= Self.minUncopiedItemSize && open.kind != kind.rawValue
         {
             closeFrame()
         }
@@ -97,6 +98,10 @@ package final class Outbox {
     private func stamp(_ header: FrameHeader, _ id: UInt64) -> FrameHeader {
         tracer?.stamp(header, id) ?? header
     }
+
+    /// Size in bytes from which an item starts a new frame instead of joining a side frame, whose
+    /// items are copied twice.
+    private static let minUncopiedItemSize = 4 << 10
 
     /// Size in bytes above which the batch frames that are being filled take no more items.
     private static let maxBatchFrameSize = 256 << 10

@@ -4,7 +4,7 @@ import GrepvineTransport
 
 /// A buffer of replies to Redis reads and SET commands that completed on the fast path
 /// (docs/design/replication.md). The runtime delivers them to the connections. These are most of a
-/// node's replies, so their records are stored contiguously, without an allocation per reply.
+/// node's replies, so small records are stored contiguously, without an allocation per reply.
 package struct FastPathReplies: ~Copyable {
     package enum Kind: BitwiseCopyable {
         case ok
@@ -12,6 +12,8 @@ package struct FastPathReplies: ~Copyable {
         case absent
         /// The key has a value, whose record starts at this offset in the buffer.
         case value(start: Int)
+        /// The key has a large value, whose record is at this index of `retained`.
+        case retained(index: Int)
     }
 
     package struct Reply: BitwiseCopyable {
@@ -22,21 +24,29 @@ package struct FastPathReplies: ~Copyable {
 
     package private(set) var replies: [Reply] = []
     private var records = IOBuffer()
+    package private(set) var retained: [RetainedRecord] = []
+    private var retainedBytes = 0
 
     package init() {}
 
     package var isEmpty: Bool { replies.isEmpty }
 
     /// Total size of the records, in bytes.
-    var bytes: Int { records.count }
+    var bytes: Int { records.count + retainedBytes }
 
     mutating func append(_ kind: Kind, to id: RequestID) {
         replies.append(Reply(session: id.session, number: id.number, kind: kind))
     }
 
-    mutating func append(_ record: RecordView, to id: RequestID) {
-        append(.value(start: records.count), to: id)
-        records.append(record.encoded)
+    mutating func append(_ record: RecordView, of store: borrowing RecordStore, to id: RequestID) {
+        if record.size < RetainedRecord.minSize {
+            append(.value(start: records.count), to: id)
+            records.append(record.encoded)
+        } else {
+            append(.retained(index: retained.count), to: id)
+            retained.append(store.retain(record))
+            retainedBytes += record.size
+        }
     }
 
     /// Returns the range of consecutive replies, starting at `first`, that belong to the same
@@ -54,6 +64,10 @@ package struct FastPathReplies: ~Copyable {
 
     package mutating func removeAll() {
         replies.removeAll(keepingCapacity: replies.capacity < 1 << 14)
+        if retainedBytes > 0 {
+            retained.removeAll(keepingCapacity: true)
+            retainedBytes = 0
+        }
         records.removeAll()
         records.shrink(keeping: 2 * IOBuffer.outputHighWaterMark)
     }

@@ -353,6 +353,7 @@ extension GrepvineServer {
             guard let session = sessions[id], !closeIfHandshakeTimedOut(session) else { continue }
             if closeIfLoginTimedOut(session) { continue }
             if session.announceTopology(of: node) { markDirty(session) }
+            session.resp?.releaseSegments()
             if session.partialInput == nil { trackPartialInput(session) }
             if isTooSlow(&session.partialInput, session.connection.bytesReceived) {
                 disconnectSlow(session, "request-timeout", mayReply: true)

@@ -29,6 +29,19 @@ struct FastPathTests {
         #expect(cluster.nodes[0].node.pendingWork == .zero)
     }
 
+    @Test("large values keep their order among small ones, local or remote", arguments: [2, 3])
+    func largeValues(owners: Int) {
+        let cluster = ThreeNodeCluster(owners: owners)
+        let values = Self.keys.indices.map {
+            String(repeating: "\($0 % 10)", count: $0 % 3 == 0 ? 10 : 5000 + $0)
+        }
+        _ = cluster.call(zip(Self.keys, values).map { ["SET", $0, $1] })
+        let expected = values.map { "$\($0.count)\r\n\($0)\r\n" }.joined()
+        #expect(cluster.call(Self.keys.map { ["GET", $0] }).0 == expected)
+        #expect(cluster.call([["MGET"] + Self.keys]).0 == "*30\r\n" + expected)
+        #expect(cluster.call([["EXISTS"] + Self.keys]).0 == ":30\r\n")
+    }
+
     @Test("a non-owner keeps no state once all owners acknowledge its writes")
     func nonOwnerWrites() {
         let cluster = ThreeNodeCluster(owners: 2)
