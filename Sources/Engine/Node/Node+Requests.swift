@@ -702,8 +702,7 @@ extension Node {
 
     @inline(__always)
     private var hasUnpublishedChanges: Bool {
-        replica.store.keyChanges.hasBatch || tracker.hasOutput || trackingTable.hasOutput
-            || tracker.arePollsDue(context)
+        replica.store.keyChanges.hasBatch || trackingTable.hasOutput || tracker.hasWork(context)
     }
 
     @inline(never)

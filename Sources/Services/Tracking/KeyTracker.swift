@@ -77,8 +77,8 @@ package struct KeyTracker: ~Copyable {
     package private(set) var wakeUps: [WakeUp] = []
     /// When the next heartbeat is due while only blocked clients need them.
     private var nextSlowHeartbeat = Instant.start
-    /// Whether `send` has work to do.
-    package private(set) var hasOutput = false
+    /// Whether `send` has messages to send.
+    private var hasOutput = false
     /// The node's `totalWrittenBytes` at which all polls are answered.
     private var pollsDueAt = UInt64.max
 
@@ -86,9 +86,14 @@ package struct KeyTracker: ~Copyable {
 
     package var bytes: Int { table.bytes + holdCount * Self.holdSize }
 
+    /// Whether `send` has work to do. This is one call because Swift 6.3 merges two reads of the
+    /// tracker into one exclusive access, and does not end it if the first read decides.
+    @inline(__always)
+    package func hasWork(_ context: NodeContext) -> Bool { hasOutput || arePollsDue(context) }
+
     /// Whether `send` must answer the polls, because the node has been written so much.
     @inline(__always)
-    package func arePollsDue(_ context: NodeContext) -> Bool {
+    private func arePollsDue(_ context: NodeContext) -> Bool {
         context.totalWrittenBytes >= pollsDueAt
     }
 }
