@@ -440,6 +440,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         compactor.tick()
         segments.tickIndexing()
         if isSearched || !configuration.evicts {
+            guard !indexReservation.isComplete else { return }
+            // A part of the reservation builds no index, and would only take memory from values.
+            guard canCompleteIndexReservation else { return indexReservation.release() }
             if canGrowIndexReservation { indexReservation.grow() }
         } else if !segments.removeSearchIndex() {
             indexReservation.release()

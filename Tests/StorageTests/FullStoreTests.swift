@@ -102,6 +102,20 @@ struct FullStoreTests {
         #expect(queue.smallQueueShare == 0.1)
     }
 
+    @Test("searches evict nothing for an index that cannot fit beside the permanent keys")
+    func unaffordableIndexes() {
+        let cache = Cache(onlyExpiring: true)
+        var number = 0
+        while cache.test.store.usedBytes < cache.test.store.capacity / 100 * 93 {
+            number += 1
+            #expect(cache.write(number, expires: number <= 100))
+        }
+        let usedBytes = cache.test.store.usedBytes
+        for _ in 0..<100 { cache.tick(isSearched: true) }
+        #expect(cache.test.statistics.evictions.total == 0)
+        #expect(cache.test.store.usedBytes == usedBytes)
+    }
+
     @Test("only the worker compresses, and only values that stay", arguments: [600, 3000])
     func compression(length: Int) {
         let cache = Cache(.whenScarce, length: length)

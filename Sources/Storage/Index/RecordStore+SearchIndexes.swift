@@ -59,6 +59,12 @@ extension RecordStore {
         (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
     }
 
+    /// Whether the whole reservation fits beside the records that eviction cannot take.
+    var canCompleteIndexReservation: Bool {
+        let missing = expectedIndexBytes - indexReservation.part(of: expectedIndexBytes)
+        return evictor.mode == .spilling || unevictableBytes + missing <= evictionThresholds.soft
+    }
+
     /// Whether another step of the reservation leaves eviction below its hard threshold.
     var canGrowIndexReservation: Bool {
         evictor.mode == .spilling
