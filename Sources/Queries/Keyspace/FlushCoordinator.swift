@@ -59,7 +59,7 @@ package struct FlushCoordinator {
         pending[flushID] = PendingFlush(
             request: request, onlyDatabase: onlyDatabase, asked: [context.id],
             acknowledged: [context.id], deadline: context.now.instant + context.timeouts.operation)
-        context.schedule(.flush(id: flushID), after: context.timeouts.retry)
+        context.schedule(.flush(FlushID(flushID)), after: context.timeouts.retry)
         // A single node completes both phases in this call.
         if reachable != [context.id] {
             replica.flushSuspensions.set(isActive: true, flushID, of: context.id, context)
@@ -199,8 +199,9 @@ package struct FlushCoordinator {
     /// a majority of every partition's owners has replied; the others learn of the flush later.
     /// Otherwise the flush fails at its deadline.
     package mutating func handleTimeout(
-        _ flushID: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: FlushID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let flushID = timer.number
         pending[flushID]?.isOverdue = true
         advanceFlush(flushID, context, replica)
         guard let flush = pending[flushID] else { return }
@@ -208,7 +209,7 @@ package struct FlushCoordinator {
         guard flush.isOverdue, flush.deadline <= context.now.instant else {
             let next = context.now.instant + context.timeouts.retry
             return context.timers.add(
-                .flush(id: flushID), due: flush.isOverdue ? min(next, flush.deadline) : next)
+                .flush(FlushID(flushID)), due: flush.isOverdue ? min(next, flush.deadline) : next)
         }
         pending[flushID] = nil
         replica.flushSuspensions.set(isActive: false, flushID, of: context.id, context)
@@ -235,7 +236,7 @@ package struct FlushCoordinator {
             else {
                 pending[flushID]?.waiting.insert(peer)
                 pending[flushID]?.deadline = context.now.instant
-                handleTimeout(flushID, context, replica)
+                handleTimeout(FlushID(flushID), context, replica)
                 continue
             }
             advanceFlush(flushID, context, replica)

@@ -28,7 +28,7 @@ package struct StatusQueries {
             return context.reply(Self.disconnected(context), to: request)
         }
         pending[id] = (request, member)
-        context.timers.add(.statusQuery(id: id), due: context.now.instant + Self.timeout)
+        context.timers.add(.statusQuery(StatusQueryID(id)), due: context.now.instant + Self.timeout)
     }
 
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
@@ -42,9 +42,9 @@ package struct StatusQueries {
         .failure(.notApplied(.unavailable, "\(context.configuration.name) has no connection to it"))
     }
 
-    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
+    package mutating func handleTimeout(_ id: StatusQueryID, _ context: NodeContext) {
         finish(
-            id, .failure(.notApplied(.timedOut, "no reply within \(Self.timeout)")), context)
+            id.number, .failure(.notApplied(.timedOut, "no reply within \(Self.timeout)")), context)
     }
 
     package mutating func finish(_ id: UInt64, _ response: Response, _ context: NodeContext) {

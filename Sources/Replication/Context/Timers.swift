@@ -37,26 +37,26 @@ package final class Timers {
 /// Identifies the work to resume when a timer fires. Timers are never cancelled, so that work may
 /// already have finished.
 package enum TimerEvent {
-    case write(id: UInt64)
-    case read(id: UInt64)
+    case write(WriteID)
+    case read(ReadID)
     /// Resends a write to the replicas that rejected it because of a Paxos promise, which may have
     /// ended by now.
-    case writeRetry(id: UInt64)
+    case writeRetry(WriteID)
     /// Retries the atomic commands on a key after they were preempted.
     case atomicCommandRetry(GrepvineKey)
     case transactionRetry(TransactionID)
     /// The next step of `IntentReleases`.
     case intentReleases
-    case flush(id: UInt64)
-    case pubSub(id: UInt64)
-    case pull(id: UInt64)
+    case flush(FlushID)
+    case pubSub(PubSubRequestID)
+    case pull(PullID)
     case fetch(AntiEntropyExchangeID)
     case grepStream(GrepStreamID)
     case deferredSearch(SearchID)
     case localSearch(LocalSearchID)
     case keyspaceStep(KeyspaceStepID)
-    case statusQuery(id: UInt64)
-    case keyring(id: UInt64)
+    case statusQuery(StatusQueryID)
+    case keyring(KeyringRequestID)
     case formation
     case recovery
 }

@@ -96,7 +96,7 @@ package struct ReadPath: ~Copyable {
         if projection?.isWorthSending == true { read.projection = projection }
         bytesHeld += read.bytes
         generalPath[id] = read
-        context.timers.add(.read(id: id), due: context.now.instant + context.timeouts.retry)
+        context.timers.add(.read(ReadID(id)), due: context.now.instant + context.timeouts.retry)
         sendRequests(requests, for: id, context, replica)
         scheduleHedge(of: id, context)
     }
@@ -234,7 +234,7 @@ package struct ReadPath: ~Copyable {
         guard let isOverdue = generalPath[id]?.isOverdue(context) else { return }
         // Do not trust a reply after the deadline: this node may have been paused, and the replica
         // may have lost its data since.
-        guard !isOverdue else { return handleTimer(id, context, replica) }
+        guard !isOverdue else { return handleTimer(ReadID(id), context, replica) }
         // The replica is in another epoch. The read restarts when this node adopts that epoch, and
         // is hedged or resent if the replica is behind (rule M1).
         guard var reply else { return }
@@ -337,8 +337,9 @@ package struct ReadPath: ~Copyable {
     /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
     /// deadline.
     package mutating func handleTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: ReadID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         guard let read = generalPath[id] else { return }
         if read.isWaitingForHolder { return restart(remove(id), context, replica) }
         if read.isOverdue(context) {
@@ -349,7 +350,7 @@ package struct ReadPath: ~Copyable {
         }
         let (now, next) = (context.now.instant, context.now.instant + context.timeouts.retry)
         context.timers.add(
-            .read(id: id), due: now < read.deadline ? min(read.deadline, next) : next)
+            .read(ReadID(id)), due: now < read.deadline ? min(read.deadline, next) : next)
         generalPath[id]?.startedAt = nil
         for request in read.outstanding { context.recordTimeout(of: request.owner) }
         if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
@@ -764,7 +765,7 @@ extension ReadPath {
     ) {
         guard let read = generalPath[id] else { return }
         guard context.now.instant < read.deadline else {
-            return handleTimer(id, context, replica)
+            return handleTimer(ReadID(id), context, replica)
         }
         var result = result
         switch (read.purpose, result) {

@@ -128,7 +128,7 @@ package struct WritePath: ~Copyable {
         }
         let id = context.nextID()
         generalPath.insert(write, id)
-        context.timers.add(.write(id: id), due: context.now.instant + context.timeouts.retry)
+        context.timers.add(.write(WriteID(id)), due: context.now.instant + context.timeouts.retry)
         send(id, to: owners, isFirst: true, context, replica)
     }
 
@@ -230,7 +230,7 @@ package struct WritePath: ~Copyable {
         generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
         let delay = context.quorumRoundTrip * (1 << min(write.resends, 8))
         let limit = max(context.timeouts.retry / 8, context.quorumRoundTrip)
-        context.schedule(.writeRetry(id: id), after: min(delay, limit))
+        context.schedule(.writeRetry(WriteID(id)), after: min(delay, limit))
         guard !write.hasReplied, write.purpose.kind != .committed,
             write.resends % 20 == (write.coordinator.isWeak ? 19 : 3)
         else { return }
@@ -242,8 +242,9 @@ package struct WritePath: ~Copyable {
     /// Resends a write to the replicas at which a promise blocked it, and checks again for a
     /// conflict. By now the promises may have ended, or a majority may hold a newer write.
     package mutating func handleResendTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: WriteID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         let owners = generalPath.update(id) { write in
             write.isResendScheduled = false
             let owners = write.coordinator.promised
@@ -294,8 +295,9 @@ package struct WritePath: ~Copyable {
     /// Handles a write's retry timer: resends the record to the replicas that have not acknowledged
     /// it, which is idempotent. At the deadline, the write fails and is retired.
     package mutating func handleTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: WriteID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         guard let write = generalPath[id] else { return }
         if write.deadline <= context.now.instant {
             if let step = generalPath.update(id, { $0.coordinator.fail() }) {
@@ -305,7 +307,7 @@ package struct WritePath: ~Copyable {
         }
         let interval = context.timeouts.retry
         context.timers.add(
-            .write(id: id), due: min(write.deadline, context.now.instant + interval))
+            .write(WriteID(id)), due: min(write.deadline, context.now.instant + interval))
         _ = generalPath.update(id) { $0.startedAt = nil }
         let overloaded = write.coordinator.overloadedOwners
         let missing = write.coordinator.missing.filter { !overloaded.contains($0) }
@@ -483,7 +485,7 @@ extension WritePath {
         let attempt = context.nextID()
         generalPath.insert(write, attempt)
         let due = min(write.deadline, context.now.instant + context.timeouts.retry)
-        context.timers.add(.write(id: attempt), due: due)
+        context.timers.add(.write(WriteID(attempt)), due: due)
         send(attempt, to: owners, isFirst: false, context, replica)
     }
 }
@@ -981,7 +983,7 @@ extension WritePath {
         }
         let id = fastPath.id(at: index)
         generalPath.insert(pending, id)
-        context.timers.add(.write(id: id), due: write.startedAt + context.timeouts.retry)
+        context.timers.add(.write(WriteID(id)), due: write.startedAt + context.timeouts.retry)
         fastPath.finish(at: index)
     }
 

@@ -76,12 +76,12 @@ extension KeyringSync {
     private mutating func wait(for query: PendingRequest, _ id: UInt64, _ context: NodeContext) {
         queries[id] = query
         if query.waiting.isEmpty { return proceed(id, context) }
-        context.timers.add(.keyring(id: id), due: context.now.instant + Self.timeout)
+        context.timers.add(.keyring(KeyringRequestID(id)), due: context.now.instant + Self.timeout)
     }
 
     /// Continues a request without the peers that have not replied in time.
-    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
-        proceed(id, context)
+    package mutating func handleTimeout(_ id: KeyringRequestID, _ context: NodeContext) {
+        proceed(id.number, context)
     }
 
     /// Continues an operator's request once the wait for peers is over: applies its keyring change,

@@ -126,7 +126,7 @@ package struct PubSub {
         }
         pendingPublishes[requestID] = pending
         context.timers.add(
-            .pubSub(id: requestID), due: context.now.instant + context.timeouts.retry)
+            .pubSub(PubSubRequestID(requestID)), due: context.now.instant + context.timeouts.retry)
     }
 
     /// Whether PUBLISH can reply. It waits for a distant peer only to tell 0 receivers from some.
@@ -192,8 +192,8 @@ package struct PubSub {
         context.reply(.atomic(.count(pending.receivers), .zero), to: pending.request)
     }
 
-    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
-        finish(id, context)
+    package mutating func handleTimeout(_ id: PubSubRequestID, _ context: NodeContext) {
+        finish(id.number, context)
     }
 
     package mutating func sessionClosed(
@@ -253,7 +253,7 @@ package struct PubSub {
         }
         pendingQueries[requestID] = poll
         context.timers.add(
-            .pubSub(id: requestID), due: context.now.instant + context.timeouts.retry)
+            .pubSub(PubSubRequestID(requestID)), due: context.now.instant + context.timeouts.retry)
     }
 
     package func handleSubscribers(

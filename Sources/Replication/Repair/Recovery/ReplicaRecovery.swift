@@ -278,7 +278,7 @@ extension ReplicaRecovery {
         if digest == .empty, pull.fingerprints == nil { pull.fingerprints = [] }
         pull.requestedAt = context.now.instant
         active[id] = pull
-        context.timers.add(.pull(id: id), due: pull.requestedAt + context.timeouts.retry)
+        context.timers.add(.pull(PullID(id)), due: pull.requestedAt + context.timeouts.retry)
         var message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
@@ -310,14 +310,15 @@ extension ReplicaRecovery {
     /// later request, so that it cannot be in transit (rule A4). After a few attempts, or if the
     /// link delivers nothing, the partition is left for later.
     package mutating func handlePullTimeout(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: PullID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         guard var pull = active[id] else { return }
         let isLost = context.hasAnswered(pull.peer, after: pull.requestedAt)
         let deadline = pull.requestedAt + context.timeouts.operation
         guard isLost || deadline <= context.linkTime(of: pull.peer) else {
             return context.timers.add(
-                .pull(id: id), due: context.now.instant + context.timeouts.retry)
+                .pull(PullID(id)), due: context.now.instant + context.timeouts.retry)
         }
         invariant(
             isLost || !context.isDelivering(pull.peer), rule: "A4",
