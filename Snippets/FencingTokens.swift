@@ -10,7 +10,8 @@ actor ReportStore {
 
     func save(_ text: String, token: GrepvineVersion) throws {
         if let highestToken, token < highestToken { throw StaleToken() }
-        (highestToken, report) = (token, text)
+        highestToken = token
+        report = text
     }
 }
 

@@ -20,7 +20,8 @@ try await withGrepvineClient(configuration) { client in
     for group in try await logs.grep(errors).counts(by: .jsonPath("$.status")) {
         print(group.count, group.text)
     }
-    (errors.order, errors.limit) = (.newestFirst, 20)
+    errors.order = .newestFirst
+    errors.limit = 20
     for try await hit in logs.grep(errors).hits { print(hit.time, hit.key) }
 
     errors.timeField = "ts"

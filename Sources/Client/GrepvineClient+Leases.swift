@@ -125,7 +125,8 @@ extension GrepvineClient {
     private func renew(
         _ name: GrepvineKey, _ command: AtomicCommand, _ ttl: Duration, until deadline: Instant
     ) async throws -> Instant {
-        var (reason, operations) = ("", KeyOperations(self))
+        var reason = ""
+        var operations = KeyOperations(self)
         while true {
             let start = SystemClock.instant()
             guard start < deadline else { break }

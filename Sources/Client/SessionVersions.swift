@@ -52,7 +52,12 @@ struct SessionVersions {
     }
 
     /// Notes a write of keys that the session cannot name. All keys then count as untracked.
-    mutating func forgetAll() { (versions, keys, oldest, hasUntrackedKeys) = ([:], [], 0, true) }
+    mutating func forgetAll() {
+        versions = [:]
+        keys = []
+        oldest = 0
+        hasUntrackedKeys = true
+    }
 
     private mutating func add(_ key: GrepvineKey, _ version: GrepvineVersion) {
         versions[key] = version

@@ -18,7 +18,8 @@ package final class BlockCompressor: @unchecked Sendable {
     private static let lz4HCLevel: Int32 = 4
 
     package init(_ dictionary: BlockDictionary, isFast: Bool = false) {
-        (self.dictionary, self.isFast) = (dictionary, isFast)
+        self.dictionary = dictionary
+        self.isFast = isFast
     }
 
     deinit {

@@ -29,7 +29,9 @@ package final class BlockDictionary: @unchecked Sendable {
         for sample in samples { text.append(contentsOf: sample) }
         // A search for the best parameters takes five times as long and gains nothing.
         var parameters = ZDICT_fastCover_params_t()
-        (parameters.k, parameters.d, parameters.f) = (200, 8, 17)
+        parameters.k = 200
+        parameters.d = 8
+        parameters.f = 17
         let output = UnsafeMutableRawPointer.allocate(byteCount: size, alignment: 8)
         defer { output.deallocate() }
         let count = ZDICT_trainFromBuffer_fastCover(

@@ -108,7 +108,8 @@ package struct DecompressedStream {
         guard LZ4F_createDecompressionContext(&context, UInt32(LZ4F_VERSION)) == 0 else { return }
         defer { LZ4F_freeDecompressionContext(context) }
         end = run(input, limit) { rest, buffer in
-            var (consumed, produced) = (rest.count, Self.bufferSize)
+            var consumed = rest.count
+            var produced = Self.bufferSize
             let status = LZ4F_decompress(
                 context, buffer, &produced, rest.baseAddress, &consumed, nil)
             return (

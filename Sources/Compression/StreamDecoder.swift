@@ -53,7 +53,9 @@ package final class StreamDecoder {
             var target = ZSTD_outBuffer(dst: output, size: Self.outputSize, pos: 0)
             let status = ZSTD_decompressStream(zstd, &target, &source)
             guard ZSTD_isError(status) == 0 else { return nil }
-            (consumed, produced, isComplete) = (source.pos, target.pos, status == 0)
+            consumed = source.pos
+            produced = target.pos
+            isComplete = status == 0
         } else {
             stream.pointee.next_in = UnsafeMutablePointer(
                 mutating: input.baseAddress?.assumingMemoryBound(to: UInt8.self))

@@ -44,7 +44,8 @@ extension AtomicCommand {
             self.version = version
             self.maxReplySize = maxReplySize
             maxLoadSize = min(15 << 20, maxReplySize)
-            (self.rules, self.pathType) = (rules, pathType)
+            self.rules = rules
+            self.pathType = pathType
         }
 
         /// A context for looking at a stored value, in which no field has expired.

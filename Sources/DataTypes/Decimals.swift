@@ -34,7 +34,8 @@ extension Int64 {
 
 extension [UInt8] {
     mutating func append(decimal number: UInt64) {
-        var (low, rest) = (count, number)
+        var low = count
+        var rest = number
         repeat {
             append(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10))
             rest /= 10
@@ -42,7 +43,8 @@ extension [UInt8] {
         var high = count - 1
         while low < high {
             swapAt(low, high)
-            (low, high) = (low + 1, high - 1)
+            low += 1
+            high -= 1
         }
     }
 }

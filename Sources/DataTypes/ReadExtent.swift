@@ -8,8 +8,12 @@ package struct ValueSize: Sendable {
 
     package init(of value: StoredValue) {
         switch value.parsedForm(.inspection) {
-        case .list(let list): (bytes, elements) = (list.index.bytes, list.count)
-        case .table(let table): (bytes, elements) = (table.bytes, table.count)
+        case .list(let list):
+            bytes = list.index.bytes
+            elements = list.count
+        case .table(let table):
+            bytes = table.bytes
+            elements = table.count
         case .stream(let stream):
             bytes = stream.chunkIndexes.reduce(value.bytes.count) { $0 + $1.bytes }
             elements = stream.count
@@ -19,7 +23,10 @@ package struct ValueSize: Sendable {
         }
     }
 
-    package init(bytes: Int) { (self.bytes, elements) = (bytes, 1) }
+    package init(bytes: Int) {
+        self.bytes = bytes
+        elements = 1
+    }
 }
 
 /// The part of a value that a command returns, as far as its arguments show. A node uses it to

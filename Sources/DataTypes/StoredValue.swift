@@ -54,7 +54,10 @@ package struct StoredValue: Sendable {
 
     fileprivate init(_ parsed: ParsedForm, _ type: GrepvineContentType, replacing old: StoredValue?)
     {
-        (self.parsed, contentType, expiry, chunks) = (parsed, type, old?.expiry, old?.chunks)
+        self.parsed = parsed
+        contentType = type
+        expiry = old?.expiry
+        chunks = old?.chunks
     }
 
     /// Nil unless the value is a string whose bytes are not here.
@@ -69,7 +72,11 @@ package struct StoredValue: Sendable {
     /// The encoded value, which must not be a witness.
     package var bytes: [UInt8] {
         get { text ?? encoded }
-        set { (text, parsed, stamp) = (newValue, nil, 0) }
+        set {
+            text = newValue
+            parsed = nil
+            stamp = 0
+        }
     }
 
     private var encoded: [UInt8] {
@@ -85,7 +92,10 @@ package struct StoredValue: Sendable {
 
     /// Makes a JSON document plain bytes, for an edit after which it may not be JSON.
     mutating func dropJSONType() {
-        if contentType == .json { (contentType, stamp) = (.bytes, 0) }
+        if contentType == .json {
+            contentType = .bytes
+            stamp = 0
+        }
     }
 
     /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.

@@ -16,7 +16,10 @@ package struct DocumentSchema: Sendable {
         text: "true", root: SchemaNode(acceptsAll: true))
     static let rejectingAll = DocumentSchema(text: "false", root: SchemaNode(acceptsAll: false))
 
-    private init(text: String, root: SchemaNode) { (self.text, self.root) = (text, root) }
+    private init(text: String, root: SchemaNode) {
+        self.text = text
+        self.root = root
+    }
 
     /// Compiles a schema.
     ///

@@ -65,7 +65,9 @@ package struct DocumentSplitter: Sendable {
         maxDocumentSize: Int, offset: UInt64 = 0, line: Int = 1, acceptsArrays: Bool = true,
         isText: Bool = false
     ) {
-        (self.maxDocumentSize, self.offset, self.line) = (maxDocumentSize, offset, line)
+        self.maxDocumentSize = maxDocumentSize
+        self.offset = offset
+        self.line = line
         self.isText = isText
         state = acceptsArrays && !isText ? .undecided : .lines
         mayHaveByteOrderMark = offset == 0 && !isText
@@ -101,7 +103,8 @@ package struct DocumentSplitter: Sendable {
     /// Reads the skipped bytes again as text, because they were not a whole byte order mark.
     private mutating func restorePartialMark() {
         let skipped = Array(Self.byteOrderMark.prefix(Int(offset)))
-        (offset, mayHaveByteOrderMark) = (0, false)
+        offset = 0
+        mayHaveByteOrderMark = false
         append(skipped)
     }
 
@@ -114,7 +117,8 @@ package struct DocumentSplitter: Sendable {
             reject(IngestError.invalidJSON, "the array has no closing bracket")
         }
         state = .lines
-        (current.endOffset, current.nextLine) = (offset, line)
+        current.endOffset = offset
+        current.nextLine = line
         flush()
     }
 
@@ -152,7 +156,8 @@ package struct DocumentSplitter: Sendable {
     private mutating func detectFormat(_ input: UnsafeRawBufferPointer) -> Int {
         let byte = unsafe input[0]
         if byte == UInt8(ascii: "[") {
-            (state, followsComma) = (.arrayStart, false)
+            state = .arrayStart
+            followsComma = false
             return 1
         } else if !byte.isJSONWhitespace {
             state = .lines
@@ -189,9 +194,11 @@ package struct DocumentSplitter: Sendable {
     /// Reads `opening` again. It is plain text if something follows its closing bracket, or if the
     /// line ends inside an element.
     private mutating func endOpening(atLineEnd: Bool) {
-        let (text, last) = (opening, lastOfOpening)
+        let text = opening
+        let last = lastOfOpening
         opening = []
-        var (scanner, end) = (ArrayElementScanner(), -1)
+        var scanner = ArrayElementScanner()
+        var end = -1
         repeat {
             let rest = text[(end + 1)...]
             let length = unsafe rest.withUnsafeBytes { unsafe scanner.findEnd(in: $0.bytes) }
@@ -203,7 +210,10 @@ package struct DocumentSplitter: Sendable {
         if isArray {
             offset += 1
             // Blank lines before the first array do not count as elements.
-            if !hasArray { (line, hasArray) = (1, true) }
+            if !hasArray {
+                line = 1
+                hasArray = true
+            }
         } else {
             append([UInt8(ascii: "[")])
         }
@@ -266,7 +276,8 @@ package struct DocumentSplitter: Sendable {
         if excess > 0 { current.documents.bytes.removeLast(excess) }
         documentLength = 0
         if endsLine { line += 1 }
-        (current.endOffset, current.nextLine) = (offset, line)
+        current.endOffset = offset
+        current.nextLine = line
         if current.documents.size >= Self.batchSize || current.documents.count >= Self.batchCount {
             flush()
         }

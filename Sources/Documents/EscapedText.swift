@@ -11,8 +11,12 @@ struct EscapedText {
 
     /// The number of code points.
     var length: Int {
-        var (index, count) = (bytes.startIndex, 0)
-        while index < bytes.endIndex { (index, count) = (index + width(at: index), count + 1) }
+        var index = bytes.startIndex
+        var count = 0
+        while index < bytes.endIndex {
+            index = index + width(at: index)
+            count += 1
+        }
         return count
     }
 
@@ -29,7 +33,8 @@ struct EscapedText {
         while !bytes.isEmpty, isWhitespace(at: bytes.startIndex) {
             bytes = bytes.dropFirst(width(at: bytes.startIndex))
         }
-        var (index, end) = (bytes.startIndex, bytes.startIndex)
+        var index = bytes.startIndex
+        var end = bytes.startIndex
         while index < bytes.endIndex {
             let isKept = !isWhitespace(at: index)
             index += width(at: index)

@@ -24,14 +24,20 @@ package struct IngestScanner {
         switch batch.keys {
         case .field(let name):
             let path = name.starts(with: "$.".utf8) ? Array(name[2...]) : name
-            (key, field, isText) = (batch.prefix, path, false)
+            key = batch.prefix
+            field = path
+            isText = false
             nameEnds = path.indices.filter { path[$0] == UInt8(ascii: ".") } + [path.count]
             nameLengths = nameEnds.count > 1 ? .max : 1 &<< UInt64(path.count)
         case .generated(let stem):
-            (key, field, isText) = (batch.prefix + stem, [], batch.isText)
-            (nameEnds, nameLengths) = ([], 0)
+            key = batch.prefix + stem
+            field = []
+            isText = batch.isText
+            nameEnds = []
+            nameLengths = 0
         }
-        (sharedLength, bytes) = (key.count, batch.documents.bytes)
+        sharedLength = key.count
+        bytes = batch.documents.bytes
     }
 
     /// Checks that a document is one JSON object, and sets `key`. If the key's member occurs more

@@ -36,7 +36,8 @@ import GrepvineDistCore
 
     init(_ text: UnsafeRawBufferPointer, at start: Int = 0) {
         unsafe base = text.baseAddress
-        (count, index) = (text.count, start)
+        count = text.count
+        index = start
     }
 
     /// Moves past the rest of the text, and returns nil if that is one valid value.
@@ -114,7 +115,10 @@ import GrepvineDistCore
     @inline(__always)
     mutating func outOfLine(_ body: (inout JSONCursor) -> Bool) -> Bool {
         var copy = self
-        defer { (index, status) = (copy.index, copy.status) }
+        defer {
+            index = copy.index
+            status = copy.status
+        }
         return body(&copy)
     }
 
@@ -278,7 +282,8 @@ extension JSONCursor {
     ///
     /// - Parameter range: The position of the string between its quotes.
     func compareString(at range: Range<Int>, with other: Span<UInt8>) -> Int {
-        var (position, compared) = (range.lowerBound, 0)
+        var position = range.lowerBound
+        var compared = 0
         func compare(_ byte: UInt8, with other: Span<UInt8>) -> Int {
             defer { compared += 1 }
             return compared < other.count ? Int(byte) - Int(other[compared]) : 1
@@ -318,7 +323,8 @@ extension JSONCursor {
     /// Appends the rest of a valid text without the whitespace between its tokens.
     mutating func appendTokens(to output: inout [UInt8]) {
         while peek() != 0 {
-            let (start, first) = (index, Unicode.Scalar(byte(at: index)))
+            let start = index
+            let first = Unicode.Scalar(byte(at: index))
             if skip(first), first == "\"" { _ = skipRestOfString() }
             for position in start..<index { output.append(byte(at: position)) }
         }
@@ -356,7 +362,10 @@ extension JSONCursor {
     /// than 15 digits or with an exponent.
     func number(at range: Range<Int>) -> Double {
         let isNegative = byte(at: range.lowerBound) == UInt8(ascii: "-")
-        var (digits, count, divisor, hasPoint) = (0, 0, 1, false)
+        var digits = 0
+        var count = 0
+        var divisor = 1
+        var hasPoint = false
         for position in range.dropFirst(isNegative ? 1 : 0) {
             let byte = byte(at: position)
             if byte == UInt8(ascii: ".") {
@@ -364,7 +373,8 @@ extension JSONCursor {
                 continue
             }
             guard byte <= UInt8(ascii: "9"), count < 15 else { return parseNumber(at: range) }
-            (digits, count) = (digits * 10 + Int(byte & 15), count + 1)
+            digits = digits * 10 + Int(byte & 15)
+            count += 1
             if hasPoint { divisor *= 10 }
         }
         // Both operands are exact, so the quotient is rounded correctly (Clinger, 1990).

@@ -88,7 +88,8 @@
 
     /// A copy of the bytes that `withText` provides.
     package var text: [UInt8] {
-        var (buffer, text) = ([UInt8](), [UInt8]())
+        var buffer = [UInt8]()
+        var text = [UInt8]()
         unsafe withText(buffer: &buffer) { text = unsafe Array($0) }
         return text
     }

@@ -18,7 +18,9 @@ package struct JSONNumber: Hashable, Sendable {
         guard let first = mantissa.firstIndex(where: isSignificant),
             let last = mantissa.lastIndex(where: isSignificant)
         else {
-            (sign, digits, exponent) = (0, "", 0)
+            sign = 0
+            digits = ""
+            exponent = 0
             return
         }
         sign = text.first == UInt8(ascii: "-") ? -1 : 1

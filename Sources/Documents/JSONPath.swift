@@ -43,7 +43,8 @@ package struct JSONPath: Sendable {
 
     package init(steps: [Step], condition: Condition?) {
         precondition(steps.count <= Self.maxSteps, "a JSON path has \(steps.count) steps")
-        (self.steps, self.condition) = (steps, condition)
+        self.steps = steps
+        self.condition = condition
     }
 }
 

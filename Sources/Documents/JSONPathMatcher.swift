@@ -65,10 +65,13 @@ package struct JSONPathMatcher: Sendable {
         case .null: state.type = UInt8(ascii: "n")
         case .bool(let value): state.type = UInt8(ascii: value ? "t" : "f")
         case .number(let number):
-            (state.type, state.index) = (UInt8(ascii: "0"), numbers.count)
+            state.type = UInt8(ascii: "0")
+            state.index = numbers.count
             state.roundedNumber = number.rounded
             numbers.append(number)
-        case .text(let text): (state.type, state.text) = (UInt8(ascii: "\""), store(text))
+        case .text(let text):
+            state.type = UInt8(ascii: "\"")
+            state.text = store(text)
         }
         states.append(state)
         return true
@@ -78,11 +81,17 @@ package struct JSONPathMatcher: Sendable {
         let bit: UInt64 = 1 << states.count
         var state = State()
         switch step {
-        case .name(let name): (state.text, onName) = (store(name), onName | bit)
-        case .index(let index): (state.index, onIndex) = (index, onIndex | bit)
+        case .name(let name):
+            state.text = store(name)
+            onName |= bit
+        case .index(let index):
+            state.index = index
+            onIndex |= bit
         case .child: onAny |= bit
         case .descendant(let name):
-            (state.text, onName, inherited) = (store(name), onName | bit, inherited | bit)
+            state.text = store(name)
+            onName |= bit
+            inherited |= bit
         }
         nameLengths |= 1 &<< UInt64(state.text.count)
         states.append(state)
@@ -155,7 +164,8 @@ package struct JSONPathMatcher: Sendable {
         let close: Unicode.Scalar = isObject ? "}" : "]"
         if cursor.skip(close) { return true }
         let lengths = set & (onAny | inherited) == 0 ? nameLengths : .max
-        var (index, seen) = (0, UInt64.zero)
+        var index = 0
+        var seen = UInt64.zero
         repeat {
             let advancing: UInt64
             if isObject {
@@ -183,7 +193,8 @@ package struct JSONPathMatcher: Sendable {
     /// Returns the states of a set that pass a test.
     @inline(__always)
     private func filter(_ set: UInt64, _ isIncluded: (State) -> Bool) -> UInt64 {
-        var (rest, result) = (set, UInt64.zero)
+        var rest = set
+        var result = UInt64.zero
         while rest != 0 {
             let number = rest.trailingZeroBitCount
             if isIncluded(states[number]) { result |= 1 &<< UInt64(truncatingIfNeeded: number) }

@@ -29,7 +29,9 @@ package struct JSONReader {
         _ bytes: [UInt8], in text: Range<Int>? = nil, maxDepth: Int,
         allowsLoneSurrogates: Bool = false
     ) throws(JSONError) {
-        (self.bytes, offset, end) = (bytes, text?.lowerBound ?? 0, text?.upperBound ?? bytes.count)
+        self.bytes = bytes
+        offset = text?.lowerBound ?? 0
+        end = text?.upperBound ?? bytes.count
         if let error = read({ $0.firstError(maxDepth: maxDepth) }) { throw error }
         if !allowsLoneSurrogates, let position = read({ $0.endOfLoneSurrogate() }) {
             throw JSONError(reason: "unpaired UTF-16 surrogate", offset: position)

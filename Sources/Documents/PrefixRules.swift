@@ -23,7 +23,8 @@ package struct PrefixRules: Sendable {
             let parent = position(for: prefix)
             var entry = Entry(prefix: prefix, parent: parent)
             if let parent {
-                (entry.ttl, entry.schema) = (entries[parent].ttl, entries[parent].schema)
+                entry.ttl = entries[parent].ttl
+                entry.schema = entries[parent].schema
             }
             if let lifetime = rule.lifetime { entry.ttl = lifetime.duration }
             switch rule.validation {

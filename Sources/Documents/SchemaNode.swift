@@ -159,7 +159,8 @@ extension SchemaNode {
     private mutating func readProperties(_ reader: inout Reader) throws(SchemaViolation) {
         guard reader.nextValue() == .object else { throw Self.expected("an object") }
         while reader.nextMember() {
-            let (name, quoted) = (reader.string, Array(reader.token))
+            let name = reader.string
+            let quoted = Array(reader.token)
             let index = try indexOfProperty(name)
             guard properties[index].schema == nil else { throw .duplicate(name) }
             do {

@@ -67,8 +67,10 @@ struct SchemaValidator {
     }
 
     private mutating func checkObject(_ schema: SchemaNode) throws(SchemaViolation) {
-        var (seen, end) = (0 as UInt128, reader.offset)
-        var (hasKept, hasDropped) = (false, false)
+        var seen = 0 as UInt128
+        var end = reader.offset
+        var hasKept = false
+        var hasDropped = false
         while reader.nextMember() {
             let index = position(ofMemberIn: schema)
             if index == nil, schema.dropsUnknown {

@@ -17,7 +17,10 @@ package struct SchemaViolation: Error, Hashable, Sendable {
     /// The position and the problem, such as `/user/age: the number is below 0 (minimum)`.
     package var reason: String { path.isEmpty ? problem : "\(path): \(problem)" }
 
-    init(_ kind: Kind = .schema, _ problem: String) { (self.kind, self.problem) = (kind, problem) }
+    init(_ kind: Kind = .schema, _ problem: String) {
+        self.kind = kind
+        self.problem = problem
+    }
 
     init(_ error: JSONError) { self.init(.invalidJSON, error.description) }
 

@@ -46,8 +46,12 @@ struct HTTPCall {
     private var isCounted = false
 
     init(_ request: HTTPRequest, id: String, caller: Caller, lastNumber: UInt64, node: Node) {
-        (self.request, self.id, self.caller) = (request, id, caller)
-        (self.lastNumber, self.node, started) = (lastNumber, node, node.now.instant)
+        self.request = request
+        self.id = id
+        self.caller = caller
+        self.lastNumber = lastNumber
+        self.node = node
+        started = node.now.instant
     }
 
     var context: NodeContext { node.context }
@@ -127,7 +131,8 @@ struct HTTPCall {
                 task?.run() ?? .failure(.notApplied(.cancelled, "the call has ended"))
             },
             nextRequestID())
-        (workerTask, isDecoding) = (task, true)
+        workerTask = task
+        isDecoding = true
         context.budget.hold(bytes, for: decoding)
         let size = bytes + DecodedValue.maxBytes
         if context.reserve(size, for: decoding, then: .effect(effect)) { context.perform(effect) }

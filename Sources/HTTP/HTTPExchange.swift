@@ -58,7 +58,8 @@ final class HTTPExchange {
     /// Finds the route, and refuses a change that a web page asks for.
     func resolve(in table: [HTTPRoute]) throws(HTTPProblem) -> HTTPRoute {
         let (route, argument) = try HTTPRoute.matching(call.request, in: table)
-        (self.route, call.pathArgument) = (route, argument)
+        self.route = route
+        call.pathArgument = argument
         // A browser adds this header to every such request. The web console changes nothing, and
         // comparing the header with Host would not stop DNS rebinding.
         guard route.changesData, call.request.header("origin") != nil else { return route }
@@ -92,7 +93,8 @@ final class HTTPExchange {
 
     /// Lets the handler continue, and passes it as much of the body as it wants.
     func proceed(_ input: inout IOBuffer, _ output: inout IOBuffer) throws(HTTPProblem) {
-        (needsInput, call.hasYielded) = (false, false)
+        needsInput = false
+        call.hasYielded = false
         updateKeepAlive()
         if !isFinished { try handler?.resume(&call, &output) }
         var budget = Self.bytesPerTurn
@@ -119,7 +121,8 @@ final class HTTPExchange {
                 budget -= max(bytes.count, Self.minSliceCost)
                 try pass(bytes, &output)
             case .end:
-                (hasEndedBody, receivedAt) = (true, receivedAt ?? node.now.instant)
+                hasEndedBody = true
+                receivedAt = receivedAt ?? node.now.instant
                 updateKeepAlive()
                 try handler?.endBody(&call, &output)
                 if let successor = handler?.successor { handler = successor }

@@ -133,11 +133,13 @@ struct HTTPRoute: Sendable {
     /// Returns the part of `target` that the placeholder stands for, which is empty if the route
     /// has none; nil if the path does not match.
     private func argument(in target: String) -> Substring.UTF8View? {
-        let (pattern, target) = (path.utf8, target[...].utf8)
+        let pattern = path.utf8
+        let target = target[...].utf8
         guard let open = pattern.firstIndex(of: UInt8(ascii: "{")),
             let close = pattern.firstIndex(of: UInt8(ascii: "}"))
         else { return target.elementsEqual(pattern) ? target.prefix(0) : nil }
-        let (prefix, suffix) = (pattern[..<open], pattern[close...].dropFirst())
+        let prefix = pattern[..<open]
+        let suffix = pattern[close...].dropFirst()
         guard target.count > prefix.count + suffix.count, target.starts(with: prefix),
             target.suffix(suffix.count).elementsEqual(suffix)
         else { return nil }

@@ -121,7 +121,8 @@ package final class HTTPSession {
         _ failure: GrepvineError, _ node: Node, _ output: inout IOBuffer
     ) {
         guard let exchange = currentExchange(on: node), exchange.isFeed else { return }
-        (exchange.isLast, hasInterruptedFeed) = (true, true)
+        exchange.isLast = true
+        hasInterruptedFeed = true
         exchange.fail(HTTPProblem(failure), &output)
         finish(exchange, node)
     }
@@ -211,16 +212,20 @@ package final class HTTPSession {
         var record = HTTPRequestRecord(
             id: call.id, status: call.status ?? HTTPProblem.disconnected.status,
             address: origin.address)
-        (record.method, record.route) = (call.request.method, exchange.route?.name)
+        record.method = call.request.method
+        record.route = exchange.route?.name
         record.user = call.caller.isAuthenticated ? call.caller.name : nil
-        (record.code, record.elapsed) = (exchange.problem?.code, node.now.instant - call.started)
+        record.code = exchange.problem?.code
+        record.elapsed = node.now.instant - call.started
         record.span = call.span
         call.endSpan(problem: exchange.problem)
         record.isRoutine = HTTPRoute.monitoring.contains { $0.name == record.route }
         node.context.record(record)
         if !record.isRoutine { exchange.add(to: &answered) }
         if call.caller.isAuthenticated { caller = call.caller }
-        (lastNumber, lastResponseTime, self.exchange) = (call.lastNumber, node.now.instant, nil)
+        lastNumber = call.lastNumber
+        lastResponseTime = node.now.instant
+        self.exchange = nil
         if call.isFinished, call.keepsAlive, !exchange.isLast {
             unreadBody = exchange.body.isComplete ? nil : exchange.body
         } else {
@@ -253,7 +258,8 @@ extension HTTPSession {
         guard caller.isAuthenticated else {
             throw HTTPProblem(node.access.failure(for: .unauthenticated, of: caller, node.context))
         }
-        (call.caller, isAuthenticated) = (caller, true)
+        call.caller = caller
+        isAuthenticated = true
         return true
     }
 

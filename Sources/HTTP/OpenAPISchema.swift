@@ -101,8 +101,10 @@ struct OpenAPIResponse: Sendable {
         _ status: Int, _ description: String, content: [String: OpenAPISchema] = [:],
         headers: [String: String] = [:]
     ) {
-        (self.status, self.description) = (status, description)
-        (self.content, self.headers) = (content, headers)
+        self.status = status
+        self.description = description
+        self.content = content
+        self.headers = headers
     }
 
     static func json(

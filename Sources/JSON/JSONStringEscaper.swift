@@ -35,7 +35,8 @@ package struct JSONStringEscaper {
         let block = text.loadUnaligned(fromByteOffset: index, as: SIMD16<Int8>.self)
         // A comparison with a scalar would be compiled to a loop over the lanes.
         let space = SIMD16<Int8>(repeating: 0x20)
-        let (quote, backslash) = (SIMD16<Int8>(repeating: 0x22), SIMD16<Int8>(repeating: 0x5c))
+        let quote = SIMD16<Int8>(repeating: 0x22)
+        let backslash = SIMD16<Int8>(repeating: 0x5c)
         let others = unsafeBitCast(block .< space, to: SIMD2<UInt64>.self)
         guard others.x | others.y == 0 else { return false }
         let isQuoted = (block .== quote) .| (block .== backslash)
@@ -113,7 +114,8 @@ package struct JSONStringEscaper {
     }
 
     private static func write(_ scalar: UInt16, to output: UnsafeMutablePointer<UInt8>) -> Int {
-        (output[0], output[1]) = (UInt8(ascii: "\\"), UInt8(ascii: "u"))
+        output[0] = UInt8(ascii: "\\")
+        output[1] = UInt8(ascii: "u")
         for place in 0..<4 {
             let digit = UInt8(scalar >> (12 - 4 * place) & 15)
             output[2 + place] = digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)

@@ -206,7 +206,8 @@ package struct JSONWriter {
 
     /// Writes `items`, unless the output would then exceed `limit` bytes. Returns whether it did.
     package mutating func write(within limit: Int, _ items: (inout JSONWriter) -> Void) -> Bool {
-        let (oldCount, oldPosition) = (bytes.count, position)
+        let oldCount = bytes.count
+        let oldPosition = position
         items(&self)
         guard bytes.count > limit else { return true }
         bytes.removeLast(bytes.count - oldCount)

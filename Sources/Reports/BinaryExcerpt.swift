@@ -79,7 +79,8 @@ package struct BinaryExcerpt {
     private static func printableLength(at index: Int, in bytes: ArraySlice<UInt8>) -> Int {
         let byte = bytes[index]
         if byte < 0x80 { return (0x20..<0x7f).contains(byte) || byte == 9 ? 1 : 0 }
-        var (decoder, input) = (UTF8(), bytes[index...].makeIterator())
+        var decoder = UTF8()
+        var input = bytes[index...].makeIterator()
         guard case .scalarValue(let scalar) = decoder.decode(&input), scalar.value >= 0xa0
         else { return 0 }
         return UTF8.width(scalar)

@@ -15,7 +15,8 @@ extension StoredEntry {
         } else {
             var decoded = value.withUnsafeBytes { DecodedValue($0) }
             let text = decoded.expandStrings()
-            (value, encodings) = (text.bytes, text.encodings)
+            value = text.bytes
+            encodings = text.encodings
         }
         guard value.count > limit else { return encodings }
         value = Array(value.prefix(limit))
@@ -25,12 +26,15 @@ extension StoredEntry {
     private mutating func decodeElements(at time: GrepvineTime, limit: Int) -> GrepEncodings {
         let collection = DecodedElements(value, of: contentType, at: time)
         let isHash = contentType == .hash
-        var (encodings, line, produced) = (GrepEncodings(), 0, 0)
+        var encodings = GrepEncodings()
+        var line = 0
+        var produced = 0
         value = isHash && collection.elements.isEmpty ? Array("{}\n".utf8) : []
         for element in collection.elements {
             // Intermediate layers count too, which bounds the time.
             guard max(value.count, produced) <= limit else { return encodings.union(.oversized) }
-            let (bytes, columns) = (collection.text[element.range], collection.columns(of: element))
+            let bytes = collection.text[element.range]
+            let columns = collection.columns(of: element)
             var decoded =
                 isHash
                 ? bytes.dropFirst(columns[0].count + 1).withUnsafeBytes { DecodedValue($0) }

@@ -38,14 +38,18 @@ package struct GrepJSONLinesEncoder {
     package init(
         _ output: GrepQuery.Output, includesVersions: Bool = false, includesTimes: Bool = false
     ) {
-        (self.output, self.includesVersions) = (output, includesVersions)
+        self.output = output
+        self.includesVersions = includesVersions
         self.includesTimes = includesTimes
     }
 
     /// Starts the next batch. The previous batch must have been written completely.
     package mutating func startBatch(_ batch: GrepBatch, elapsed: Duration) {
-        (hits, nextHit, nextLine) = (batch.hits, 0, 0)
-        (summary, self.elapsed) = (batch.summary, elapsed)
+        hits = batch.hits
+        nextHit = 0
+        nextLine = 0
+        summary = batch.summary
+        self.elapsed = elapsed
         counts = ArraySlice(summary?.counts ?? [])
         countBytes = counts.reduce(0) { $0 + $1.value.count + 48 }
         documents += hits.count
@@ -91,7 +95,8 @@ package struct GrepJSONLinesEncoder {
             }
         }
         guard nextHit == hits.count else { return }
-        (self.hits, nextHit) = (HitList(), 0)
+        self.hits = HitList()
+        nextHit = 0
         while buffer.count < limit, let group = counts.popFirst() {
             let record = JSONWriter.record(grouping == .total ? "total" : "group") { json in
                 if grouping != .total { json.member("value", orBase64: "value_bytes", group.value) }
@@ -104,7 +109,8 @@ package struct GrepJSONLinesEncoder {
 
     private mutating func setEncodings(_ new: GrepEncodings) {
         let names = new.names.joined(separator: "\",\"")
-        (encodings, encodingsMember) = (new, Array(#","encodings":["\#(names)"]"#.utf8))
+        encodings = new
+        encodingsMember = Array(#","encodings":["\#(names)"]"#.utf8)
     }
 
     /// Appends the remaining lines of a hit. Returns false if the limit was reached first.

@@ -117,16 +117,25 @@ extension GrepOption {
     package static let unreadable = GrepOption(
         "unreadable", flag: "unreadable",
         mcp: Spelling("unreadable", note: "The pattern must be empty."), .selection,
-        .flag { ($0.query.target, $0.query.output) = (.unreadableValues, .keys) },
+        .flag {
+            $0.query.target = .unreadableValues
+            $0.query.output = .keys
+        },
         "List the keys whose compressed values cannot be searched in full, instead of searching.")
     package static let unrecognized = GrepOption(
         "unrecognized", flag: "unrecognized",
         mcp: Spelling("unrecognized", note: "The pattern must be empty."), .selection,
-        .flag { ($0.query.target, $0.query.output) = (.unrecognizedValues, .keys) },
+        .flag {
+            $0.query.target = .unrecognizedValues
+            $0.query.output = .keys
+        },
         "List the binary values of unknown format, which may hide a match, instead of searching.")
     package static let context = GrepOption(
         "context", flag: contextFlag("context", "C"), mcp: Spelling("context", max: 10), .output,
-        .number(contextLines) { ($0.query.contextBefore, $0.query.contextAfter) = ($1, $1) },
+        .number(contextLines) {
+            $0.query.contextBefore = $1
+            $0.query.contextAfter = $1
+        },
         "Number of lines to show before and after each match.")
     package static let before = GrepOption(
         "before", flag: contextFlag("before-context", "B"), .output,
@@ -242,7 +251,10 @@ extension GrepOption {
 
     /// Splits a list of fields at the commas that are outside brackets.
     private static func splitFields(_ text: String) -> [String] {
-        var (fields, depth, quote, isEscaped) = ([""], 0, Character?.none, false)
+        var fields = [""]
+        var depth = 0
+        var quote = Character?.none
+        var isEscaped = false
         for character in text {
             if let open = quote {
                 if character == open, !isEscaped { quote = nil }
@@ -264,7 +276,8 @@ extension GrepOption {
         _ set: @escaping @Sendable (inout GrepQuery, (Duration?, GrepvineTime?)) -> Void
     ) -> Kind {
         @Sendable func parse(_ text: String) -> (Duration?, GrepvineTime?)? {
-            let (age, time) = (DurationFormat.parse(text), GrepvineTime(rfc3339: text))
+            let age = DurationFormat.parse(text)
+            let time = GrepvineTime(rfc3339: text)
             return age == nil && time == nil ? nil : (age, time)
         }
         return parsed(.time, times, parse, set)

@@ -58,8 +58,13 @@ package final class GrepOption: Sendable {
             _ name: String, short: Character? = nil, max: Int? = nil, isSize: Bool = false,
             isList: Bool = false, lastWins: Bool = false, note: String? = nil
         ) {
-            (self.name, self.short, self.max, self.note) = (name, short, max, note)
-            (self.isSize, self.isList, self.lastWins) = (isSize, isList, lastWins)
+            self.name = name
+            self.short = short
+            self.max = max
+            self.note = note
+            self.isSize = isSize
+            self.isList = isList
+            self.lastWins = lastWins
         }
 
         package init(stringLiteral name: String) { self.init(name) }
@@ -78,8 +83,13 @@ package final class GrepOption: Sendable {
         _ name: String, flag: Spelling?, mcp: Spelling? = nil, _ role: Role,
         isRepeatable: Bool = false, _ kind: Kind, _ help: String
     ) {
-        (self.name, self.flag, self.mcp, self.role) = (name, flag, mcp, role)
-        (self.isRepeatable, self.kind, self.help) = (isRepeatable, kind, help)
+        self.name = name
+        self.flag = flag
+        self.mcp = mcp
+        self.role = role
+        self.isRepeatable = isRepeatable
+        self.kind = kind
+        self.help = help
     }
 
     /// Returns the help, followed by the note of a spelling.

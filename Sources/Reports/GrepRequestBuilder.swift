@@ -39,7 +39,8 @@ package struct GrepRequestBuilder {
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
                 throw GrepOptionError("\(option.name) must be an integer")
             }
-            let (lowest, highest) = (range.lowerBound, max ?? range.upperBound)
+            let lowest = range.lowerBound
+            let highest = max ?? range.upperBound
             guard (lowest...highest).contains(number) else {
                 throw GrepOptionError(
                     "\(option.name) is \(number), it must be between \(lowest) and \(highest)")
@@ -170,6 +171,7 @@ package struct GrepOptionError: Error, Equatable {
     package let expected: String?
 
     package init(_ message: String, expected: String? = nil) {
-        (self.message, self.expected) = (message, expected)
+        self.message = message
+        self.expected = expected
     }
 }

@@ -24,7 +24,8 @@ package struct TopologyFormatter {
     package var topology: Topology { report.topology }
 
     package init(_ report: TopologyReport) {
-        let (topology, council) = (report.topology, report.topology.council)
+        let topology = report.topology
+        let council = report.topology.council
         var rows = zip(topology.members, report.members).map { member, state in
             Row(
                 reported: state, id: member.id, state: "\(member.state)", address: member.address,

@@ -31,7 +31,8 @@ struct CandidateQueue {
         /// The bytes that the step may still visit.
         private(set) var room: Int
         /// The sizes of the records that the screen has ruled out, and of those not covered.
-        fileprivate var (searched, skipped) = (0, 0)
+        fileprivate var searched = 0
+        fileprivate var skipped = 0
         fileprivate var misses = 0
 
         fileprivate init(
@@ -40,8 +41,10 @@ struct CandidateQueue {
         ) {
             // A record on disk must be verified first.
             screen = segment.isCold ? nil : scanner.nextScreen()
-            (keepsMisses, self.isUnfiltered) = (scanner.inspectsMisses, isUnfiltered)
-            (base, self.buffer) = (segment.bytes.baseAddress.unsafelyUnwrapped, buffer)
+            keepsMisses = scanner.inspectsMisses
+            self.isUnfiltered = isUnfiltered
+            base = segment.bytes.baseAddress.unsafelyUnwrapped
+            self.buffer = buffer
             // A budget is checked after every record.
             room = scanner.task.maxBytes == nil ? CandidateQueue.maxBytes : 1
         }
@@ -55,11 +58,15 @@ struct CandidateQueue {
         @inline(__always)
         mutating func skip(_ record: RecordView) {
             let size = record.originalSize
-            (room, skipped) = (room &- size, skipped &+ size)
+            room &-= size
+            skipped &+= size
         }
 
         /// Accounts for bytes that a `SegmentSweep` has passed over.
-        mutating func skip(bytes: Int) { (room, skipped) = (room - bytes, skipped + bytes) }
+        mutating func skip(bytes: Int) {
+            room -= bytes
+            skipped += bytes
+        }
 
         /// Screens a live record of the search's partitions. Returns whether the search covers it.
         @inline(__always)
@@ -77,11 +84,11 @@ struct CandidateQueue {
             let size = record.size
             room &-= size
             if isString, let screen, let forms, forms != .encoded, slicedDocument == nil {
-                (candidate.first, candidate.screen) = (
-                    screen.firstMatch(in: record.inlineValue, forms), screen.identity
-                )
+                candidate.first = screen.firstMatch(in: record.inlineValue, forms)
+                candidate.screen = screen.identity
                 if candidate.first == nil, !keepsMisses {
-                    (searched, misses) = (searched &+ size, misses &+ 1)
+                    searched &+= size
+                    misses &+= 1
                     return true
                 }
             }
@@ -138,7 +145,8 @@ struct CandidateQueue {
     private mutating func searchBatch(
         in segment: borrowing SegmentSnapshot, _ scanner: inout DocumentScanner
     ) {
-        var (numbers, values) = ([Int](), [Range<Int>]())
+        var numbers = [Int]()
+        var values = [Range<Int>]()
         numbers.reserveCapacity(candidates.count)
         values.reserveCapacity(candidates.count)
         let bytes = segment.bytes

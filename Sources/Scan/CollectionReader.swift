@@ -28,7 +28,8 @@ struct CollectionReader {
 
     /// Returns nil if the record is corrupt or an invalid root.
     init?(_ record: RecordView, _ locator: inout RecordLocator) {
-        (key, version) = (GrepvineKey(Array(record.key)), record.version)
+        key = GrepvineKey(Array(record.key))
+        version = record.version
         type = record.contentType.unchunked
         guard let original = locator.original(of: record) else { return nil }
         let bytes = Array(original.value)
@@ -39,7 +40,8 @@ struct CollectionReader {
         } else {
             layout = CollectionTextLayout(unchunked: bytes)
         }
-        var (line, offset) = (1, 0)
+        var line = 1
+        var offset = 0
         for index in layout.indices {
             let name = layout.chunkNames(in: index..<index + 1).first
             let lines = line..<line + layout.lineCount(ofPart: index)
@@ -48,7 +50,8 @@ struct CollectionReader {
             parts.append(Part(lines: lines, offset: offset, chunk: chunk, addedLines: added))
             guard let size = layout.byteCount(ofPart: index) ?? text(index, &locator)?.count
             else { return nil }
-            (line, offset) = (lines.upperBound, offset + size)
+            line = lines.upperBound
+            offset += size
         }
     }
 

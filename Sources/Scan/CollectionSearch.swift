@@ -42,7 +42,8 @@ struct CollectionSearch {
         after position: GrepPosition? = nil
     ) {
         self.reader = reader
-        (self.query, self.time) = (query, time)
+        self.query = query
+        self.time = time
         self.position = position?.key == reader.key ? position : nil
     }
 
@@ -75,7 +76,9 @@ struct CollectionSearch {
                 hit.matchingLines == 0 && passesFilter && !hit.encodings.isUnreadable ? 1 : 0
         }
         if hit.matchingLines > 0, !passesAsWhole(&matcher, &locator, count) {
-            (hit.matchingLines, hit.matches, selected) = (0, 0, [])
+            hit.matchingLines = 0
+            hit.matches = 0
+            selected = []
         }
         if hit.matchingLines > 0 && !query.target.isListing || hit.encodings.isUnreadable {
             hit.encodings.remove(.unrecognized)
@@ -132,7 +135,8 @@ struct CollectionSearch {
         let offsets = matcher.matchingLineOffsets(in: decoded.text)
         var next = 0
         for element in decoded.elements where hit.matchingLines < limit && !matcher.isStopped {
-            let (first, end) = (next, decoded.end(of: element))
+            let first = next
+            let end = decoded.end(of: element)
             while next < offsets.count, offsets[next] < end { next += 1 }
             let number = part.lines.lowerBound + element.line
             guard number > position?.line ?? 0, selectedBytes <= Self.maxSelectedBytes else {
@@ -234,7 +238,8 @@ struct CollectionSearch {
             if passes == true, countsValues { count(document) }
             if passes == true, !query.fields.isEmpty {
                 let object = object(of: document, &matcher)
-                (hit.matchingLines, selected) = (1, [])
+                hit.matchingLines = 1
+                selected = []
                 block = object.map(JSONProjection.block) ?? []
                 if object == nil { passes = nil }
             }
@@ -401,7 +406,9 @@ extension [UInt8] {
     /// ranges of the matches move accordingly.
     fileprivate func escapingLineFeeds(_ matches: inout PackedMatches) -> [UInt8] {
         guard contains(10) else { return self }
-        var (moved, offset, shift) = (PackedMatches(), 0, 0)
+        var moved = PackedMatches()
+        var offset = 0
+        var shift = 0
         matches.forEachRange { match in
             shift += self[offset..<match.lowerBound].count(where: { $0 == 10 })
             offset = match.lowerBound

@@ -64,7 +64,8 @@ extension RecordView {
                 isUnrecognized: decoded.problems == .unrecognized)
         }
         let isEncoded = valueForms == .encoded
-        var (result, work) = (IndexedText(hasDocument: contentType == .hash && !isEncoded), 0)
+        var result = IndexedText(hasDocument: contentType == .hash && !isEncoded)
+        var work = 0
         for elements in DecodedElements.readings(of: Array(value), contentType) {
             result.text += elements.text
             if result.hasDocument {

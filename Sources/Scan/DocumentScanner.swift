@@ -104,7 +104,8 @@ struct DocumentScanner {
         scope = SearchScope(task)
         ownedShare = Double(task.partitions.count) / Double(max(1, task.storedPartitions))
         let counter = try HitCounter(task.query, seed: task.hashSeed)
-        (order, self.counter) = (MatchOrder(task.query), counter)
+        order = MatchOrder(task.query)
+        self.counter = counter
         matcher =
             if let compiled = task.compiled { compiled.matcher } else {
                 try CompiledQuery(task.query).matcher
@@ -113,15 +114,19 @@ struct DocumentScanner {
         countsChunksWhenSearched =
             task.query.limit != nil || !requiresMatchingLine || !task.query.filter.patterns.isEmpty
         hasFilter = task.query.filter.examinesContent
-        (hasFields, hasTimeField) = (!task.query.fields.isEmpty, task.query.timeField != nil)
-        (decodesValues, target) = (task.query.decodesValues, task.query.target)
+        hasFields = !task.query.fields.isEmpty
+        hasTimeField = task.query.timeField != nil
+        decodesValues = task.query.decodesValues
+        target = task.query.target
         ignoresValues =
             task.query.target == .keys
             || task.query.selectsEveryDocument && !task.query.decodesValues
                 && task.query.binary == .text
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
-        (screen, needsMatches) = (matcher.screen, matcher.needsMatches)
-        (times, isText) = (try RecordTimeReader(task), task.query.binary == .text)
+        screen = matcher.screen
+        needsMatches = matcher.needsMatches
+        times = try RecordTimeReader(task)
+        isText = task.query.binary == .text
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
         pathCost = isCostly ? Self.pollInterval / 4 : 0
         elementPrefilter = matcher.elementPrefilter
@@ -214,7 +219,9 @@ struct DocumentScanner {
     mutating func nextScreen() -> ValueScreen? {
         if isSampling, work.scannedBytes >= Self.bytesBeforeAdapting, sample.isFull {
             matcher.adapt(to: sample)
-            (screen, sample, isSampling) = (matcher.screen, ByteSample(), false)
+            screen = matcher.screen
+            sample = ByteSample()
+            isSampling = false
         }
         return usesScreen && work.scannedBytes < maxBytes ? screen : nil
     }

@@ -5,7 +5,8 @@ import GrepvineDataTypes
 struct FieldObject {
     private(set) var json = Array("{}".utf8)
 
-    private static let (quote, backslash) = (UInt8(ascii: "\""), UInt8(ascii: "\\"))
+    private static let quote = UInt8(ascii: "\"")
+    private static let backslash = UInt8(ascii: "\\")
 
     init(_ elements: [DecodedElements.Element], of decoded: DecodedElements) {
         add(elements, of: decoded)

@@ -31,7 +31,8 @@ struct IndexScan {
         _ index: TrigramIndexView, of segment: SegmentSnapshot, _ plan: TrigramPlan?,
         _ task: SearchTask, offsets: Range<Int>
     ) {
-        (self.index, self.offsets) = (index, offsets)
+        self.index = index
+        self.offsets = offsets
         let ranges = Self.ranges(in: index, of: segment, task)
         candidates =
             plan?.candidates(among: ranges, in: index)
@@ -105,12 +106,16 @@ struct IndexScan {
     private mutating func refill(
         from segment: borrowing SegmentSnapshot, _ scanner: inout DocumentScanner
     ) -> Int {
-        let (decodesValues, usesSlices) = (scanner.decodesValues, scanner.requiresMatchingLine)
-        let (window, matching, unrecognized) = (
-            window, candidates.matching, candidates.unrecognized?.all
-        )
-        let (dead, isCold) = (segment.dead, segment.isCold)
-        var (next, loaded, blocks) = (position, loaded, 0)
+        let decodesValues = scanner.decodesValues
+        let usesSlices = scanner.requiresMatchingLine
+        let window = window
+        let matching = candidates.matching
+        let unrecognized = candidates.unrecognized?.all
+        let dead = segment.dead
+        let isCold = segment.isCold
+        var next = position
+        var loaded = loaded
+        var blocks = 0
         // The ranges have only keys with the prefix, apart from chunks, which are not strings.
         let isUnfiltered = scanner.scope.admitsWholePrefix
         let passed = queue.refill(from: segment, &scanner, isUnfiltered: isUnfiltered) {
@@ -121,7 +126,8 @@ struct IndexScan {
                     step.record(at: Int(ahead.offset)).prefetch(lines: ahead.attributes.cacheLines)
                     loaded &+= 1
                 }
-                let (document, offset) = (window[next], Int(window[next].offset))
+                let document = window[next]
+                let offset = Int(window[next].offset)
                 next &+= 1
                 guard !dead.contains(offset) else { continue }
                 let record = isCold ? segment.record(at: offset) : step.record(at: offset)
@@ -137,7 +143,8 @@ struct IndexScan {
             }
         }
         if !scanner.inspectsMisses { excessMisses? += next - position - 2 * queue.count }
-        (position, self.loaded) = (next, loaded)
+        position = next
+        self.loaded = loaded
         scanner.work.candidateBlocks += UInt64(blocks)
         return passed
     }
@@ -162,7 +169,9 @@ struct IndexScan {
         in segment: borrowing SegmentSnapshot, _ partitions: PartitionSet
     ) {
         window.removeAll(keepingCapacity: true)
-        (position, loaded, isWindowOpen) = (0, 0, true)
+        position = 0
+        loaded = 0
+        isWindowOpen = true
         // A window lies within one range, so that all chunks are inspected before the first match.
         while window.isEmpty, var range = ranges.popLast() {
             index.takeDocuments(

@@ -44,7 +44,8 @@ struct LogScan {
     private static let growthPerPass = 32
 
     init(_ offsets: Range<Int>, limit: Int?) {
-        (self.offsets, offset) = (offsets, offsets.lowerBound)
+        self.offsets = offsets
+        offset = offsets.lowerBound
         wanted = max(Self.minWanted, min(limit ?? .max, 1 << 32) + 1)
     }
 
@@ -81,7 +82,8 @@ struct LogScan {
         queue = CandidateQueue()
         scanner.order.sort(&matches, poll)
         isFinished = bounds.upper == nil
-        (offset, bounds) = (offsets.lowerBound, Bounds(lower: bounds.upper))
+        offset = offsets.lowerBound
+        bounds = Bounds(lower: bounds.upper)
         wanted = min(wanted * Self.growthPerPass, 1 << 32)
         return true
     }
@@ -91,10 +93,16 @@ struct LogScan {
         from segment: borrowing SegmentSnapshot, _ memo: RecordMemo?,
         _ scanner: inout DocumentScanner
     ) -> Int {
-        let (partitions, order, bounds) = (scanner.task.partitions, scanner.order, bounds)
-        let (decodesValues, dead, isCold) = (scanner.decodesValues, segment.dead, segment.isCold)
+        let partitions = scanner.task.partitions
+        let order = scanner.order
+        let bounds = bounds
+        let decodesValues = scanner.decodesValues
+        let dead = segment.dead
+        let isCold = segment.isCold
         let end = offsets.upperBound
-        var (next, saved, swept) = (offset, 0, 0)
+        var next = offset
+        var saved = 0
+        var swept = 0
         let notes = memo?.address
         let isSwept = bounds.upper == nil && (memo != nil || !decodesValues)
         let sweep = isSwept ? SegmentSweep(segment, share: 1, &scanner) : nil
@@ -109,7 +117,8 @@ struct LogScan {
                     let stop = sweep.nextRecord(
                         from: next, to: min(end, next + step.room), memo: notes)
                     step.skip(bytes: stop - next)
-                    (next, swept) = (stop, swept + stop - next)
+                    swept = swept + stop - next
+                    next = stop
                     guard next < end, !step.isFull else { break }
                 }
                 let start = next

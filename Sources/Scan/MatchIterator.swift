@@ -126,7 +126,8 @@ struct MatchIterator {
         parts = []
         while let run = pending.popLast() {
             if runs[run].next == 0 { order.sort(&runs[run].matches, poll) }
-            (runs[run].indexScan, runs[run].logScan) = (nil, nil)
+            runs[run].indexScan = nil
+            runs[run].logScan = nil
             insert(run)
         }
         return true

@@ -10,7 +10,8 @@ struct MatchOrder {
     let isByWriteTime: Bool
 
     init(_ query: GrepQuery) {
-        (order, isArbitrary) = (query.order, query.sumsAtOwners)
+        order = query.order
+        isArbitrary = query.sumsAtOwners
         isByWriteTime = query.order != .key && !query.sortsByField
     }
 

@@ -24,7 +24,9 @@ struct ParallelScan {
         _ poll: () -> Bool
     ) -> [Bool] {
         if helpers.isEmpty { helpers = (1..<workers.count).map { _ in Helper() } }
-        let (task, progress, workers) = (scanner.task, scanner.progress, workers)
+        let task = scanner.task
+        let progress = scanner.progress
+        let workers = workers
         workers.signal = .proceed
         // Each job uses only its own element. A local copy keeps it out of a shared cache line.
         var jobs = numbers.map {
@@ -55,7 +57,8 @@ struct ParallelScan {
         _ run: inout MatchRun, on worker: Int, wanted: Int, _ task: SearchTask,
         _ progress: DocumentScanner.Progress
     ) -> Bool {
-        let (helper, workers) = (helpers[worker - 1], workers)
+        let helper = helpers[worker - 1]
+        let workers = workers
         guard var scanner = helper.scanner.take() ?? (try? DocumentScanner(task, isHelper: true))
         else { preconditionFailure("the pattern of a running search does not compile") }
         defer { helper.scanner = scanner }

@@ -99,7 +99,8 @@ package struct PrefixLookup {
     private mutating func walk(_ unindexed: [(segment: SegmentSnapshot, start: Int)]) -> Bool {
         let total = unindexed.reduce(0) { $0 + $1.segment.tail - $1.start }
         let prefixes = prefixes
-        var (cost, bytes) = (0, 0)
+        var cost = 0
+        var bytes = 0
         for (segment, start) in unindexed {
             var offset = start
             while offset < segment.tail {

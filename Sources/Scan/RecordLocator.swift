@@ -118,7 +118,8 @@ extension TrigramIndexView {
     func partitionPoint(
         in segment: SegmentSnapshot, _ isBefore: (UnsafeRawBufferPointer) -> Bool
     ) -> Int {
-        var (low, high) = (0, documentCount)
+        var low = 0
+        var high = documentCount
         while low < high {
             let middle = (low + high) / 2
             guard let offset = document(middle) else { return 0 }

@@ -13,7 +13,8 @@ struct RecordTimeReader {
     init?(_ task: SearchTask) throws(PatternError) {
         guard let field = task.query.timeField else { return nil }
         extractors = try JSONExtractor.all(timeField: field, isRaw: task.query.target == .rawValues)
-        (filter, now) = (task.query.filter, task.time)
+        filter = task.query.filter
+        now = task.time
     }
 
     func admits(_ time: RecordTime) -> Bool {

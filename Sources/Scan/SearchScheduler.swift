@@ -56,9 +56,11 @@ package struct SearchScheduler {
         let confirmation: UInt64?
 
         init(_ task: SearchTask) {
-            (query, partitions) = (task.query, task.partitions)
+            query = task.query
+            partitions = task.partitions
             witnessedPartitions = task.witnessedPartitions
-            (after, position) = (task.after, task.position)
+            after = task.after
+            position = task.position
             confirmation = task.newerVersions == nil ? nil : task.id
         }
     }
@@ -98,7 +100,8 @@ package struct SearchScheduler {
             scans[lastScanID] = SharedScan(
                 task: task, subscribers: [task.id], predecessor: latestScans[key])
             latestScans[key] = lastScanID
-            (subscriber.scan, subscriber.isShared) = (lastScanID, false)
+            subscriber.scan = lastScanID
+            subscriber.isShared = false
         }
         subscribers[task.id] = subscriber
         order.append(task.id)
@@ -220,7 +223,8 @@ extension SearchScheduler {
     private mutating func cancelledReport(_ report: SearchResultBatch) -> SearchResultBatch {
         if let report = cancel(report.id) { return report }
         var report = report
-        (report.hits, report.isCancelled) = ([], true)
+        report.hits = []
+        report.isCancelled = true
         return report
     }
 

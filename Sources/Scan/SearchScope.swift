@@ -41,7 +41,9 @@ final class SearchScope {
 
     init(_ task: SearchTask) {
         selector = DocumentSelector(task.query)
-        (partitions, time, order) = (task.partitions, task.time, task.query.order)
+        partitions = task.partitions
+        time = task.time
+        order = task.query.order
         positions = [task.position, task.after].compactMap { $0 }
         knowsRanks = !task.query.sortsByField
         // A confirmation keeps a listed key whose newer version is a witness.

@@ -23,7 +23,8 @@ struct SegmentSweep {
             let base = segment.bytes.baseAddress,
             share * scanner.ownedShare >= Self.minShare
         else { return nil }
-        (self.base, self.screen) = (base, screen)
+        self.base = base
+        self.screen = screen
         decidedForms = scanner.decodesValues ? forms : .encoded
     }
 

@@ -37,7 +37,8 @@ package struct SnapshotSearch {
         matches = try MatchIterator(scanner)
         // Whether a byte budget suffices must not depend on the timing of threads.
         if let workers, task.maxBytes == nil {
-            (matches.parallel, scanner.bytesUntilLong) = (ParallelScan(workers), workers.minBytes)
+            matches.parallel = ParallelScan(workers)
+            scanner.bytesUntilLong = workers.minBytes
         }
     }
 
@@ -54,7 +55,8 @@ package struct SnapshotSearch {
             defer { scanner.matcher.shouldStop = nil }
             isTruncated = false
             var report = nextReport(shouldStop: shouldStop, shouldYield: shouldYield)
-            (report.isTruncated, report.neededBytes) = (isTruncated, neededBytes)
+            report.isTruncated = isTruncated
+            report.neededBytes = neededBytes
             report.isBudgetExhausted = scanner.isBudgetExhausted
             scanner.trimBuffers()
             // A reader of hits may stall. Otherwise the workers keep their compiled patterns.
@@ -211,7 +213,8 @@ package struct SnapshotSearch {
 
     /// Sets the maximum number of documents in the following batches, and their maximum size.
     mutating func limitBatches(to documents: Int, allowance: Int?) {
-        (task.maxBatchDocuments, task.allowance) = (documents, allowance)
+        task.maxBatchDocuments = documents
+        task.allowance = allowance
     }
 
     private var allowance: Int { task.allowance ?? .max }
@@ -246,7 +249,8 @@ package struct SnapshotSearch {
         let memory = batch.hits.memory
         guard memory <= allowance else {
             batch.hits.removeLast()
-            (neededBytes, isTruncated) = (memory - batch.hits.memory, false)
+            neededBytes = memory - batch.hits.memory
+            isTruncated = false
             return
         }
         batch.hits.anticipate(maxBytes: batch.maxBytes, maxHits: batch.maxHits)

@@ -23,7 +23,9 @@ package struct TrigramIndexTask: Sendable {
         let decompressor = RecordDecompressor()
         defer { withExtendedLifetime(decompressor) {} }
         let corruption = IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
-        var (offset, originalBytes, plainBytes) = (0, 0, 0)
+        var offset = 0
+        var originalBytes = 0
+        var plainBytes = 0
         let unit = TrigramIndexView.minRecordBytes
         // The records whose document is part of their indexed text.
         var documents = BlockSet(blockCount: segment.tail / unit + 1)
@@ -120,7 +122,8 @@ package struct TrigramIndexTask: Sendable {
 
     /// An index may take one byte for this many bytes of the segment, or the size of a few blocks
     /// if that is more.
-    private static let (bytesPerIndexByte, minBlocksOfIndex) = (6, 8)
+    private static let bytesPerIndexByte = 6
+    private static let minBlocksOfIndex = 8
     private static let compressedBytesPerIndexByte = 8
     /// The number of original bytes read between calls to `shouldStop`.
     private static let checkInterval = 256 << 10

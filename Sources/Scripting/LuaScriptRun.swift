@@ -344,7 +344,8 @@ extension LuaScriptRun {
     /// Pushes the offset of the next value (-1 at the end) and up to `limit` values that start at
     /// `offset` in the first argument. If both numbers are 0, pushes all values and no offset.
     private func unpack(limit: Int, from offset: Int, _ state: OpaquePointer) -> Int32 {
-        let (bytes, top) = (string(2, state), lua_gettop(state))
+        let bytes = string(2, state)
+        let top = lua_gettop(state)
         guard limit >= 0, (0...bytes.count).contains(offset) else {
             return fail("cmsgpack.unpack: the limit or the offset is out of range", state)
         }
@@ -386,7 +387,9 @@ extension LuaScriptRun {
     private func pack(
         table: Int32, _ state: OpaquePointer, _ writer: inout MsgpackWriter, depth: Int
     ) {
-        var (count, highest, isArray) = (0, 0.0, true)
+        var count = 0
+        var highest = 0.0
+        var isArray = true
         lua_pushnil(state)
         while lua_next(state, table) != 0 {
             lua_settop(state, -2)

@@ -79,7 +79,8 @@ package struct HitMerger: Sendable {
                 hits.compare(at: $0 - 1, with: $0, of: hits, in: hitOrder) < 0
             }
             if source.isEmpty, follows(0), ascends {
-                (source.hits, source.last) = (hits, hits.lastPosition(in: hitOrder))
+                source.hits = hits
+                source.last = hits.lastPosition(in: hitOrder)
             } else {
                 var kept = HitList()
                 for hit in source.next..<source.hits.count { kept.append(hit, of: source.hits) }
@@ -101,12 +102,16 @@ package struct HitMerger: Sendable {
 
     /// Discards the buffered hits of a finished source.
     package mutating func discardBuffered(_ index: Int) {
-        update(index) { source, _ in (source.hits, source.next) = (HitList(), 0) }
+        update(index) { source, _ in
+            source.hits = HitList()
+            source.next = 0
+        }
     }
 
     /// Changes a source and restores the invariants. `change` also gets the value of `last`.
     private mutating func update(_ index: Int, _ change: (inout Source, GrepPosition?) -> Void) {
-        (saved, lastSource) = (last, nil)
+        saved = last
+        lastSource = nil
         change(&sources[index], saved)
         order.removeAll { $0 == index }
         if !sources[index].isEmpty { enqueue(index) }
@@ -133,7 +138,8 @@ package struct HitMerger: Sendable {
             ties += 1
         }
         hits.append(sources[best].next, of: sources[best].hits)
-        (lastSource, lastSum) = (best, 0)
+        lastSource = best
+        lastSum = 0
         for _ in 0..<ties { advanceFirst() }
         return true
     }

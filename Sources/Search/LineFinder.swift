@@ -88,7 +88,9 @@ struct LineFinder: Sendable {
             endsLinesWithCRLF: query.options.endsLinesWithCRLF,
             endsLinesAtNUL: query.endsLinesAtNUL, hasFilter: query.filter.examinesContent)
         guard let list else { return }
-        (strategy, choices, hasNoAssertions) = (.list(list), [], list.looks.start.isEmpty)
+        strategy = .list(list)
+        choices = []
+        hasNoAssertions = list.looks.start.isEmpty
         significantEscapes = SignificantEscapes(
             .repetition(.scalars(.all), minCount: 1, maxCount: nil, isLazy: false))
     }
@@ -97,10 +99,13 @@ struct LineFinder: Sendable {
         _ syntax: RegexAST, endsLinesWithCRLF: Bool = false, endsLinesAtNUL: Bool = false,
         hasFilter: Bool = false
     ) throws(PatternError) {
-        (self.endsLinesWithCRLF, self.hasFilter) = (endsLinesWithCRLF, hasFilter)
+        self.endsLinesWithCRLF = endsLinesWithCRLF
+        self.hasFilter = hasFilter
         self.endsLinesAtNUL = endsLinesAtNUL
-        (minMatchLength, maxMatchLength) = (syntax.minMatchLength, syntax.maxMatchLength)
-        (fixedMatchLength, hasNoAssertions) = (syntax.fixedMatchLength, !syntax.hasAssertions)
+        minMatchLength = syntax.minMatchLength
+        maxMatchLength = syntax.maxMatchLength
+        fixedMatchLength = syntax.fixedMatchLength
+        hasNoAssertions = !syntax.hasAssertions
         isEmptyPattern = hasNoAssertions && maxMatchLength == 0 && syntax.isNullable
         significantEscapes = SignificantEscapes(syntax)
         automaton = try GlushkovNFA(syntax)
@@ -128,7 +133,8 @@ struct LineFinder: Sendable {
             choices[best], for: sample, isExact: self.prefilter?.isExact == true)
         chosen = best
         strategy = dfa == nil ? .exact(prefilter) : .prefiltered(prefilter)
-        (candidateLines, prefilteredBytes) = (0, 0)
+        candidateLines = 0
+        prefilteredBytes = 0
     }
 
     var screen: ValueScreen {
@@ -191,7 +197,8 @@ struct LineFinder: Sendable {
     mutating func count(
         in bytes: UnsafeRawBufferPointer, upTo limit: Int, first: FirstMatch = .possible(0)
     ) -> Int {
-        var (count, index) = (0, 0)
+        var count = 0
+        var index = 0
         while count < limit, index < bytes.count {
             let next: Step =
                 switch index == 0 ? first : .possible(index) {
@@ -409,7 +416,8 @@ struct LineFinder: Sendable {
         of offset: Int, _ prefilter: Prefilter, in bytes: UnsafeRawBufferPointer, _ line: Range<Int>
     ) -> Range<Int> {
         guard let reach = maxMatchLength else { return line }
-        var (start, last) = (max(line.lowerBound, offset - reach), offset)
+        var start = max(line.lowerBound, offset - reach)
+        var last = offset
         while start > line.lowerBound, unsafe bytes[start] & 0xc0 == 0x80 { start -= 1 }
         while let next = unsafe prefilter.first(
             in: bytes, from: last + 1, to: min(line.upperBound, last + 3 * reach + 4))
@@ -437,7 +445,8 @@ extension LineFinder {
     mutating func matchesNearEscapes(of line: UnsafeRawBufferPointer) -> Bool {
         if unsafe JSONEscapes.mayBeNested(line) { return true }
         let quoted = unsafe JSONEscapes.quotedPart(ofLine: 0..<line.count, in: line)
-        var (text, rest) = (exchange(&excerpt, with: []), quoted)
+        var text = exchange(&excerpt, with: [])
+        var rest = quoted
         defer { if text.capacity < 4096 { excerpt = text } }
         text.removeAll(keepingCapacity: true)
         while let range = unsafe significantEscapes.context(in: line, ofEscapesIn: rest) {

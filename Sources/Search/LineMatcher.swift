@@ -32,14 +32,17 @@ package struct LineMatcher: Sendable {
     private let maxHitBytes: Int
 
     package init(_ query: GrepQuery, maxHitBytes: Int = .max) throws(PatternError) {
-        (self.query, self.maxHitBytes) = (query, maxHitBytes)
+        self.query = query
+        self.maxHitBytes = maxHitBytes
         if let path = query.filter.jsonPath {
             jsonFilter = try JSONFilter(path, isRaw: query.target == .rawValues)
         }
         finder = try LineFinder(query)
-        (speller, projection) = (LineSpeller(query), try JSONProjection(query))
+        speller = LineSpeller(query)
+        projection = try JSONProjection(query)
         conditions = try Self.compileConditions(of: query)
-        (hasFilter, reported) = (query.filter.examinesContent, query.reportedEncodings)
+        hasFilter = query.filter.examinesContent
+        reported = query.reportedEncodings
     }
 
     /// A callback that is polled periodically, also within a document, and returns true to stop the
@@ -524,7 +527,8 @@ extension LineMatcher {
     private static func compileConditions(of query: GrepQuery) throws(PatternError) -> [LineMatcher]
     {
         let queries = query.filter.patterns.map(query.condition)
-        var (syntaxes, matchers) = ([RegexAST](), [LineMatcher]())
+        var syntaxes = [RegexAST]()
+        var matchers = [LineMatcher]()
         do throws(PatternError) {
             for query in queries { syntaxes.append(try PatternParser.syntax(of: query)) }
             if queries.count > 1 { _ = try LineFinder(.alternation(syntaxes)) }
@@ -579,8 +583,11 @@ extension GrepQuery {
     /// Returns the query that finds the lines of a required or excluded pattern.
     func condition(_ pattern: String) -> GrepQuery {
         var query = GrepQuery(pattern)
-        (query.options, query.target, query.binary) = (options, target, binary)
-        (query.options.inverted, query.output) = (false, .keys)
+        query.options = options
+        query.target = target
+        query.binary = binary
+        query.options.inverted = false
+        query.output = .keys
         return query
     }
 

@@ -284,7 +284,10 @@ public final class GrepvineServer: @unchecked Sendable {
 
     /// Makes the node stop as if its process had been killed.
     package func kill() {
-        _ = commands.post { ($0.isKilled, $0.stopDeadline) = (true, $0.now.instant) }
+        _ = commands.post {
+            $0.isKilled = true
+            $0.stopDeadline = $0.now.instant
+        }
     }
 
     /// Runs the event loop on a new thread.
@@ -392,7 +395,9 @@ public final class GrepvineServer: @unchecked Sendable {
         freeThread.stop()
         compressionThread.stop()
         for session in sessions.values { session.connection.close() }
-        (sessions, inProcessSessions, links) = ([:], [:], [:])
+        sessions = [:]
+        inProcessSessions = [:]
+        links = [:]
         listeners.close()
         datagrams.close()
         withDisk { $0.close(isKilled: isKilled, node, now: now.instant) }
@@ -989,7 +994,8 @@ extension GrepvineServer {
 
     private func deliverSpans() {
         nextSpanBatch = now.instant + Self.spanInterval
-        let (records, offset) = (node.context.spans.takeFinished(), SystemClock.wallOffset())
+        let records = node.context.spans.takeFinished()
+        let offset = SystemClock.wallOffset()
         configuration.spanSink?.receive(
             GrepvineSpanBatch(
                 cluster: configuration.node.cluster, node: configuration.node.name,

@@ -101,7 +101,9 @@ extension GrepvineServerConfiguration {
             throw invalid("the seed \(seed) has no port")
         }
         if node.cluster.isEmpty { throw invalid("node.cluster is empty") }
-        let (limits, rebalance, timeouts) = (node.limits, node.rebalance, node.timeouts)
+        let limits = node.limits
+        let rebalance = node.rebalance
+        let timeouts = node.timeouts
         try check("node.expectedNodes", node.expectedNodes, Self.expectedNodesRange)
         try check("node.replicas", node.replicas, ClusterSetting.replicasRange)
         try check("node.weight", Int(node.weight), ClusterSetting.weightRange)
@@ -139,7 +141,8 @@ extension GrepvineServerConfiguration {
 
     /// Checks the settings that only have to be positive.
     private func validateTuning() throws(GrepvineError) {
-        let (limits, timeouts) = (node.limits, node.timeouts)
+        let limits = node.limits
+        let timeouts = node.timeouts
         let amounts: KeyValuePairs<String, Int?> = [
             "limits.maxPendingOperations": limits.maxPendingOperations,
             "limits.maxPendingBytes": limits.maxPendingBytes,

@@ -98,7 +98,8 @@ package final class ChangeJournal {
     /// - Parameter memoryLimit: The limit of `bytes`. Only an entry that is larger exceeds it.
     package init(memoryLimit: Int, now: GrepvineTime) {
         let limit = min(max(256, memoryLimit), Self.maxMemoryLimit)
-        (self.now, oldestTime) = (now, now)
+        self.now = now
+        oldestTime = now
         bucketCount = 1 << (Int.bitWidth - 1 - (limit / 128).leadingZeroBitCount)
         maxBlockBytes = limit - bucketCount * 8
         // A trim shifts the array of blocks, so a large journal has larger blocks and not more.
@@ -192,7 +193,8 @@ package final class ChangeJournal {
         }
         tail = spare ?? .allocate(byteCount: size, alignment: MemoryLayout<Slot>.alignment)
         blocks.append(Block(memory: tail, first: head))
-        (blockBytes, free) = (blockBytes + size, (0, size))
+        blockBytes += size
+        free = (0, size)
     }
 
     /// Keeps the entries within `bytes` until the next call, and trims the oldest ones at once.
@@ -203,9 +205,11 @@ package final class ChangeJournal {
 
     private func removeOldestBlock() -> UnsafeMutableRawBufferPointer {
         let end = blocks.count > 1 ? blocks[1].first : head
-        (oldestTime, oldest) = (max(oldestTime, self[end - 1].time), end)
+        oldestTime = max(oldestTime, self[end - 1].time)
+        oldest = end
         let memory = blocks.removeFirst().memory
-        (blockBytes, lastRead) = (blockBytes - memory.count, 0)
+        blockBytes -= memory.count
+        lastRead = 0
         return memory
     }
 
@@ -235,7 +239,8 @@ extension ChangeJournal {
     {
         updateIndex(leaving: 0)
         guard !buckets.isEmpty else { return (nil, nil) }
-        var (next, expiry) = (first(inBucketOf: hash), Entry?.none)
+        var next = first(inBucketOf: hash)
+        var expiry = Entry?.none
         while let entry = next {
             if entry.hash == hash, entry.key.elementsEqual(key) {
                 guard entry.kind == .expire else { return (entry, expiry) }

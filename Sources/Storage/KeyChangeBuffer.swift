@@ -98,7 +98,8 @@ package struct KeyChangeBuffer {
 
     /// Records that FLUSHALL was applied. The removed values are not reported.
     mutating func recordFlush(upTo limit: HybridTimestamp) {
-        (batch.hasFlush, hasBatch) = (true, true)
+        batch.hasFlush = true
+        hasBatch = true
         journal?.appendFlush(upTo: .upperBound(limit))
     }
 
@@ -108,7 +109,10 @@ package struct KeyChangeBuffer {
                 && (batch.droppedCount == 0 || !batch.incomplete.isEmpty), rule: "I1",
             "a batch of \(batch.changes.count) changes is bounded, and reports those that it drops"
         )
-        defer { (batch, hasBatch) = (Batch(), false) }
+        defer {
+            batch = Batch()
+            hasBatch = false
+        }
         return batch
     }
 

@@ -88,8 +88,10 @@ struct RecordCounters: ~Copyable {
     /// Counts a new record. The digest does not change.
     @inline(__always)
     mutating func add(_ source: RecordWriter.Source) {
-        let (number, size) = (Int(source.partition.number), source.size)
-        let (isTombstone, expiry) = (source.kind == .tombstone, source.storedExpiry)
+        let number = Int(source.partition.number)
+        let size = source.size
+        let isTombstone = source.kind == .tombstone
+        let expiry = source.storedExpiry
         partitions[number].add(isTombstone, expiry, source.version.clock, size)
         totals.add(isTombstone, expiry, source.version.clock, size)
         candidates.count(
@@ -103,7 +105,8 @@ struct RecordCounters: ~Copyable {
     /// Stops counting a record. The digest does not change.
     @inline(__always)
     mutating func remove(_ record: RecordView, in number: Int) {
-        let (isTombstone, expiry) = (record.isTombstone, record.expiryMilliseconds)
+        let isTombstone = record.isTombstone
+        let expiry = record.expiryMilliseconds
         partitions[number].remove(isTombstone, expiry, record.size)
         totals.remove(isTombstone, expiry, record.size)
         candidates.count(record, by: -1)
@@ -145,15 +148,15 @@ struct RecordCounters: ~Copyable {
         totals.witnesses += recomputed.witnesses - current.witnesses
         totals.witnessedBytes += recomputed.witnessedBytes - current.witnessedBytes
         recomputed.expiringInternalValues = current.expiringInternalValues
-        (recomputed.internalValues, recomputed.otherDatabaseValues) = (
-            current.internalValues, current.otherDatabaseValues
-        )
+        recomputed.internalValues = current.internalValues
+        recomputed.otherDatabaseValues = current.otherDatabaseValues
         partitions[Int(partition.number)] = recomputed
     }
 
     mutating func removeAll() {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
-        (totals, tags) = (PartitionCounters(), 0)
+        totals = PartitionCounters()
+        tags = 0
         databases = databases.map { _ in [] }
         candidates = EvictionCandidates()
     }

@@ -118,7 +118,8 @@ extension RecordStore {
     /// Returns whether evicting all that may be evicted would make room for a write. A record is
     /// allocated before its predecessor is freed.
     func fits(_ size: Int, growth: Int) -> Bool {
-        let (room, segment) = (room, segments.maxSegmentSize)
+        let room = room
+        let segment = segments.maxSegmentSize
         return growth <= room && (size <= segment || size - 4 * segment <= room)
     }
 

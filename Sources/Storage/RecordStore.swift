@@ -188,7 +188,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         collections.removeAll()
         compactor.reset()
         for file in dictionaries.files { segments.discard(file) }
-        (compressor, dictionaries) = (CompressionState(), DictionaryTable())
+        compressor = CompressionState()
+        dictionaries = DictionaryTable()
         evictor = EvictionScanState(configuration)
         expiryScan.reset()
     }
@@ -319,7 +320,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     private mutating func allocate(
         for source: RecordWriter.Source, replacing stored: RecordView?, _ admission: WriteAdmission
     ) -> RecordAddress? {
-        let (size, old) = (source.size, stored?.footprint ?? 0)
+        let size = source.size
+        let old = stored?.footprint ?? 0
         let admission = source.admission(requested: admission, replacing: stored)
         // The record arrives uncompressed, and later writes compress it like its predecessor.
         let original = stored.map { $0.isStub || $0.isWitness ? old : $0.originalSize } ?? 0
@@ -800,7 +802,8 @@ extension RecordStore {
     /// Returns the sealed segment with the highest share of dead bytes, on disk if `isCold` and
     /// otherwise in memory. Skips the segments that are being scanned for eviction or compression.
     private func bestCompactionVictim(isCold: Bool) -> Int? {
-        let (states, busy) = (segments.states, [evictionVictim, compressionVictim])
+        let states = segments.states
+        let busy = [evictionVictim, compressionVictim]
         let minDeadBytes = isCold && compactor.loadsColdSegments ? 0 : 1
         return states.indices.filter {
             !states[$0].isOpen && states[$0].deadBytes >= minDeadBytes
@@ -809,9 +812,8 @@ extension RecordStore {
     }
 
     private func needsCompaction(_ allowance: Int) -> Bool {
-        var (mostlyDead, deadBytes) = (
-            segments.totals.mostlyDeadCount, segments.totals.sealedDeadBytes
-        )
+        var mostlyDead = segments.totals.mostlyDeadCount
+        var deadBytes = segments.totals.sealedDeadBytes
         guard mostlyDead > 0 || deadBytes > allowance else { return false }
         func exclude(_ number: Int) {
             guard !segments.states[number].isOpen else { return }
@@ -858,7 +860,8 @@ extension RecordStore {
     /// Moves the next few live records out of the segment being compacted. Returns the bytes
     /// scanned; nil if space ran out or a disk read is pending.
     private mutating func compactGroup() -> Int? {
-        let (victim, start) = (compactor.victim, compactor.position)
+        let victim = compactor.victim
+        let start = compactor.position
         guard !segments.states[victim].isCold else { return compactColdRecord() }
         var group = group(in: victim, from: start)
         compactor.resume(at: group.end)
@@ -891,7 +894,8 @@ extension RecordStore {
         // A store whose peers make all the room never scans its small queue, so it promotes here.
         var queue = segments.states[from.segment].queue
         if isEvicting, segments.states[from.segment].isInSmallQueue, slot.frequency > 0 {
-            (queue, slot.frequency) = (.main, 1)
+            queue = .main
+            slot.frequency = 1
         }
         // Demotion empties the segments of new records, so a record there would soon move again.
         if queue == .new, demotion.isEnabled, hasWitnesses { queue = .compressed }
@@ -920,7 +924,8 @@ extension RecordStore {
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
         mayUseReserve: Bool = false
     ) -> Bool {
-        let (from, size) = (RecordAddress(slot: slot.pointee), record.footprint)
+        let from = RecordAddress(slot: slot.pointee)
+        let size = record.footprint
         if !dictionaries.outdated.isEmpty,
             recompress(at: from, slot, to: queue, mayUseReserve: mayUseReserve)
         {
@@ -984,7 +989,10 @@ extension RecordStore {
     /// Ends or abandons a full compaction. Returns the number of old dictionaries still in use.
     package mutating func endFullCompaction() -> Int {
         removeUnusedDictionaries()
-        defer { (fullCompaction, dictionaries.outdated) = (FullCompaction(), []) }
+        defer {
+            fullCompaction = FullCompaction()
+            dictionaries.outdated = []
+        }
         return dictionaries.outdated.count
     }
 
@@ -994,7 +1002,8 @@ extension RecordStore {
     }
 
     private var oldSegments: [Int] {
-        let (states, boundary) = (segments.states, fullCompaction.boundary)
+        let states = segments.states
+        let boundary = fullCompaction.boundary
         return states.indices.filter { !states[$0].isFree && states[$0].serial < boundary }
     }
 
@@ -1035,7 +1044,8 @@ extension RecordStore {
         mayUseReserve: Bool
     ) -> Bool {
         // The store's own decompressor may hold the source of a merge.
-        let (stored, decompressor) = (segments.bases.record(address), RecordDecompressor())
+        let stored = segments.bases.record(address)
+        let decompressor = RecordDecompressor()
         defer { withExtendedLifetime(decompressor) {} }
         guard !stored.isStub, stored.isCompressed,
             dictionaries.outdated.contains(stored.dictionaryID), stored.hasValidChecksum,
@@ -1086,10 +1096,12 @@ extension RecordStore {
 
     /// Samples the next live values of a segment that use a dictionary.
     private func sample(using id: UInt32, from start: RecordAddress) -> ValueSample {
-        let (size, state) = (ValueSample.trainingBytes, segments.states[start.segment])
+        let size = ValueSample.trainingBytes
+        let state = segments.states[start.segment]
         let decompressor = RecordDecompressor()
         defer { withExtendedLifetime(decompressor) {} }
-        var (sample, offset) = (ValueSample(size: size, of: size), start.offset)
+        var sample = ValueSample(size: size, of: size)
+        var offset = start.offset
         while offset < min(state.tail, start.offset + 4 * size), sample.valueBytes < size,
             let record = RecordView.validated(
                 segments.writtenBytes(at: RecordAddress(segment: start.segment, offset: offset)),
@@ -1134,7 +1146,8 @@ extension RecordStore {
     /// Removes all records with timestamps up to `limit`, because they may have been deleted on
     /// other replicas. Returns the number removed.
     package mutating func discard(_ partition: Partition, upTo limit: HybridTimestamp) -> Int {
-        var (discarded, kept): ([RecordAddress], [UInt64]) = ([], [])
+        var discarded: [RecordAddress] = []
+        var kept: [UInt64] = []
         index.forEachSlot(in: partition, prefetchingFrom: segments.bases) { slot in
             let address = RecordAddress(slot: slot.pointee)
             let isOld = segments.bases.record(address).clock <= limit
@@ -1343,7 +1356,8 @@ extension RecordStore {
         if mode == .evicting, !isTransfer { evictor.willWrite(size) }
         var growth = max(0, size - replaced)
         var budget = CompactionState.urgentScanRatio * (segments.maxSegmentSize + size)
-        var (last, hadEffect): (RoomStep?, Bool) = (nil, false)
+        var last: RoomStep? = nil
+        var hadEffect: Bool = false
         // Decided once for all rounds, because the tombstones of evictions lower the room.
         var fitsUnderPressure: Bool?
         while budget > 0,
@@ -1352,13 +1366,15 @@ extension RecordStore {
                 fits: fitsUnderPressure ?? fits(size, growth: growth),
                 canAllocate: canAllocate(size))
         {
-            (last, hadEffect) = (step, false)
+            last = step
+            hadEffect = false
             switch step {
             case .compressForTransfer: compress(toFit: growth + capacity - evictionThresholds.soft)
             case .evict, .evictAgain: evictInProportion(to: growth)
             case .recount:
                 if replaced > 0, let left = replacedBytes(self), left < replaced {
-                    (growth, hadEffect) = (size, true)
+                    growth = size
+                    hadEffect = true
                 }
             case .compress: compress(toFit: growth)
             case .spill: evictInProportion(to: size)
@@ -1370,7 +1386,8 @@ extension RecordStore {
                     step == .compact
                     ? compact(WorkDebt.batchBytes, allowance: segments.totals.sealedBytes / 64)
                     : evict(WorkDebt.batchBytes, for: max(size, capacity - usedBytes))
-                (budget, hadEffect) = (budget - scanned, scanned > 0)
+                budget -= scanned
+                hadEffect = scanned > 0
             }
         }
     }
@@ -1391,7 +1408,8 @@ extension RecordStore {
     {
         guard evictor.mode != .paused else { return 0 }
         let initialBytes = lastingBytes
-        var (scanned, mayDemote) = (0, demotion.isEnabled && isEvicting)
+        var scanned = 0
+        var mayDemote = demotion.isEnabled && isEvicting
         while scanned < budget, needsRoom(for: size), initialBytes - lastingBytes < share,
             !evictor.notices.isFull
         {
@@ -1439,7 +1457,8 @@ extension RecordStore {
     /// Examines the next few records of the segment being scanned for eviction, and evicts the
     /// eligible ones. Returns the bytes scanned.
     private mutating func evictGroup(isUrgent: Bool) -> Int {
-        let (victim, start) = (evictionVictim, evictor.position)
+        let victim = evictionVictim
+        let start = evictor.position
         var group = group(in: victim, from: start)
         evictor.resume(at: group.end)
         var hasCandidate = false
@@ -1506,9 +1525,8 @@ extension RecordStore {
         let isExpired = record.isExpired(at: now)
         if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
         evictor.notices.queueForOwners(record.key, record.version)
-        let (version, collection) = (
-            record.version, record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
-        )
+        let version = record.version
+        let collection = record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
         evictRecord(record, in: slot, hash)
         if let collection { evictChunks(of: collection, upTo: version) }
     }
@@ -1763,7 +1781,8 @@ extension RecordStore {
         var group = group(in: number, from: start)
         segments.didDemote(in: number, upTo: group.end)
         if !segments.states[number].awaitsDemotion {
-            (compressor.searchedAt, compressor.exhaustedAt) = (0, 0)
+            compressor.searchedAt = 0
+            compressor.exhaustedAt = 0
         }
         for position in 0..<group.count {
             let (address, hash) = group[position]
@@ -2005,7 +2024,8 @@ extension RecordStore {
         else { return }
         configuration.evictsOnlyExpiring = onlyExpiring
         compactor.loadsColdSegments = false
-        (configuration.evicts, configuration.spills) = (evicts, !evicts && segmentLog != nil)
+        configuration.evicts = evicts
+        configuration.spills = !evicts && segmentLog != nil
         if evicts, !onlyExpiring { evictor.history.allocate() }
         // A partly spilled segment must be finished, which `setEvictionMode` does.
         guard evictor.mode != .spilling else { return }
@@ -2065,7 +2085,8 @@ extension RecordStore {
     ///
     /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
     private mutating func spillGroup(force: Bool) -> Int? {
-        let (victim, start) = (evictionVictim, evictor.position)
+        let victim = evictionVictim
+        let start = evictor.position
         var group = group(in: victim, from: start)
         for number in 0..<group.count {
             let (from, hash) = group[number]
@@ -2404,7 +2425,8 @@ extension RecordStore {
     }
 
     private func oldestSegment(where isDue: (SegmentState) -> Bool) -> Int? {
-        let (states, busy) = (segments.states, compactor.victim)
+        let states = segments.states
+        let busy = compactor.victim
         // A full compaction's old segments have expired values, which no dictionary may learn.
         let boundary = fullCompaction.boundary
         return states.indices.filter {
@@ -2442,7 +2464,8 @@ extension RecordStore {
         var progress = segments.states[number].compression
         let sparesRead =
             configuration.compression != .always && !progress.includesRead && !isEvicting
-        var (offsets, cost) = ([Int](), 0)
+        var offsets = [Int]()
+        var cost = 0
         while progress.examined < min(compressor.probedEnd, start + bytes), cost < bytes {
             var group = group(in: number, from: progress.examined)
             progress.examined = group.end
@@ -2512,14 +2535,16 @@ extension RecordStore {
 
     /// Replaces records with their compressed copies. Returns false if space ran out.
     private mutating func install(_ result: CompressionJob.Result) -> Bool {
-        let (number, serial) = (result.job.number, result.job.segment.serial)
+        let number = result.job.number
+        let serial = result.job.segment.serial
         let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
         return result.records.withUnsafeBytes { records in
             var position = 0
             for offset in result.offsets where segments.states[number].serial == serial {
                 let copy = RecordView(start: records.baseAddress.unsafelyUnwrapped + position)
                 position += copy.size
-                let (from, hash) = (RecordAddress(segment: number, offset: offset), hash(of: copy))
+                let from = RecordAddress(segment: number, offset: offset)
+                let hash = hash(of: copy)
                 guard let slot = index.slot(at: from, hash) else { continue }
                 guard install(copy, in: slot, to: queue) else {
                     compressor.isPaused = true

@@ -66,8 +66,11 @@ final class TestNodes: @unchecked Sendable {
     func add(expecting expected: Int?) throws -> Int {
         let number = all.count
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
-        (configuration.node.name, configuration.node.cluster) = ("node-\(number)", clusterName)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
+        configuration.node.name = "node-\(number)"
+        configuration.node.cluster = clusterName
         configuration.node.gossip = .local
         configuration.node.gossip.gossipInterval = .milliseconds(10)
         configuration.dataDirectory = directory?.appending(path: "node-\(number)").path

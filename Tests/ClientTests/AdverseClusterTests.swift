@@ -12,7 +12,8 @@ struct AdverseClusterTests {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
         var configuration = GrepvineClientConfiguration(seeds: cluster.seeds)
-        (configuration.maxInFlight, configuration.connectTimeout) = (8, .seconds(600))
+        configuration.maxInFlight = 8
+        configuration.connectTimeout = .seconds(600)
         try await withGrepvineClient(configuration) { client in
             _ = try await client.strings.with(timeout: .seconds(120)).get("home")
             for node in cluster.nodes { node.hang() }
@@ -51,7 +52,8 @@ struct AdverseClusterTests {
     @Test("a held lease outlasts the eviction of a full cache", .long)
     func leaseInFullCache() async throws {
         try await withTestCluster(nodes: 1) {
-            ($0.node.limits.maxMemory, $0.node.limits.eviction) = (16 << 20, .s3fifo)
+            $0.node.limits.maxMemory = 16 << 20
+            $0.node.limits.eviction = .s3fifo
             $0.node.limits.valueCompression = .off
         } body: { cluster in
             let client = try cluster.makeClient { $0.extendTimeouts() }

@@ -59,9 +59,8 @@ struct ApplicationCodeTests {
             try await client.execute(["INCRBY", "a", 3])
             let sum = try await client.execute(["INCRBY", "a", amount]).integer
             try await client.execute(["MSET", "b", 1.5, "c", 2, "d", amount])
-            let (names, keys) = (
-                ["a", "b", "none"], [Grepvine.GrepvineKey("c"), GrepvineKey("d")]
-            )
+            let names = ["a", "b", "none"]
+            let keys = [Grepvine.GrepvineKey("c"), GrepvineKey("d")]
             let byName = try await client.execute(["DEL"] + names).integer
             let byKey = try await client.execute(["DEL"] + keys).integer
             #expect([sum, byName, byKey] == [7, 2, 2])

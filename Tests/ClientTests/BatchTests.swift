@@ -49,7 +49,8 @@ struct BatchTests {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
-        (configuration.maxInFlight, configuration.timeout) = (16, .seconds(100))
+        configuration.maxInFlight = 16
+        configuration.timeout = .seconds(100)
         let keys = (0..<20).flatMap { [cluster.key(ownedBy: 0, $0), cluster.key(ownedBy: 1, $0)] }
         try await withGrepvineClient(configuration) { client in
             _ = try await client.strings.get("topology")
@@ -96,8 +97,10 @@ struct BatchTests {
         defer { cluster.stop() }
         cluster.holdData()
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
-        (configuration.maxInFlight, configuration.timeout) = (4, .seconds(8))
-        let (node, keys) = (cluster.nodes[0], (0..<110).map { GrepvineKey("k\($0)") })
+        configuration.maxInFlight = 4
+        configuration.timeout = .seconds(8)
+        let node = cluster.nodes[0]
+        let keys = (0..<110).map { GrepvineKey("k\($0)") }
         let replies = Task {
             for index in keys.indices {
                 let requests = await node.data(index + 1)

@@ -13,11 +13,12 @@ struct ClientAddressTests {
             $0.respPort = 0
             $0.node.process = $0.node.name == "node-0" ? "p1" : "p2"
             guard $0.node.name == "node-1" else { return }
-            ($0.node.clientHost, $0.node.clientPort, $0.node.clientRESPPort) = ("localhost", 1, 2)
+            $0.node.clientHost = "localhost"
+            $0.node.clientPort = 1
+            $0.node.clientRESPPort = 2
         } body: { cluster in
-            let (first, advertised) = (
-                cluster.servers[0], GrepvineAddress(host: "localhost", port: 1)
-            )
+            let first = cluster.servers[0]
+            let advertised = GrepvineAddress(host: "localhost", port: 1)
             let client = try cluster.makeClient {
                 $0.extendTimeouts()
                 $0.routing = .proxy(first.address)
@@ -44,7 +45,9 @@ struct ClientAddressTests {
     @Test("a host that is too long to be gossiped is rejected at the start")
     func longHost() {
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         configuration.node.clientHost = String(repeating: "a", count: 181)
         #expect(throws: GrepvineError.self) {
             try GrepvineServer(configuration, log: LogWriter(node: "n", minimum: .error))

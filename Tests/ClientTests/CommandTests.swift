@@ -45,7 +45,8 @@ struct CommandTests {
 
     @Test("commands read and change hashes, sets and sorted sets")
     func collections() async throws {
-        let (a, b) = (GrepvineReply.string([97]), GrepvineReply.string([98]))
+        let a = GrepvineReply.string([97])
+        let b = GrepvineReply.string([98])
         let steps: [(command: [any GrepvineBytesConvertible], reply: GrepvineReply)] = [
             (["HSET", "h", "a", 1, "b", "x"], .integer(2)),
             (["HINCRBY", "h", "a", 2], .integer(3)),
@@ -137,7 +138,8 @@ struct CommandTests {
     @Test("a subscription outlasts silence, and ends with its task or when it falls behind", .long)
     func endOfSubscription() async throws {
         try await withSingleNode { client in
-            let (quiet, slow) = try await (client.subscribe(to: ["a"]), client.subscribe(to: ["b"]))
+            let quiet = try await client.subscribe(to: ["a"])
+            let slow = try await client.subscribe(to: ["b"])
             let reader = Task { try await quiet.collected() }
             try await Task.sleep(for: .milliseconds(2500))
             #expect(try await client.publish("still there", to: "a") == 1)
@@ -179,7 +181,8 @@ struct CommandTests {
             #expect(try await words.delete(matching: query) == 150)
             #expect(
                 try await client.strings.values(matching: query).collected().count == 1)
-            (query.pattern, query.limit) = ("odd", 3)
+            query.pattern = "odd"
+            query.limit = 3
             #expect(try await words.values(matching: query).collected().count == 3)
             #expect(await thrown { try await words.delete(matching: query) }?.code == .badRequest)
             #expect(

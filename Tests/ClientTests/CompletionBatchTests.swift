@@ -151,7 +151,8 @@ struct CompletionBatchTests {
 
     @Test("a completed call waits briefly for the fan-outs that were sent with it, and no others")
     func delay() {
-        var (table, delay) = (FanOutTable(), CompletionDelay())
+        var table = FanOutTable()
+        var delay = CompletionDelay()
         for size in [1, 3, 1] {
             for _ in 0..<size {
                 table.append(
@@ -175,7 +176,8 @@ struct CompletionBatchTests {
         "a completed call waits only if its callers paused for less than its round trip",
         arguments: [(50, true), (2000, false)])
     func pause(microseconds: Int, waits: Bool) throws {
-        var (table, delay) = (FanOutTable(), CompletionDelay())
+        var table = FanOutTable()
+        var delay = CompletionDelay()
         for _ in 0..<2 {
             table.append(
                 FanOutRequest(

@@ -52,7 +52,9 @@ extension ComputeTests {
 
     @Test("a client refreshes a limited number of keys at a time")
     func refreshLimit() async {
-        let (table, starts, gate) = (FlightTable(), Journal<Int>(), Journal<Void>())
+        let table = FlightTable()
+        let starts = Journal<Int>()
+        let gate = Journal<Void>()
         for number in 0...FlightTable.maxRefreshes {
             table.refresh(GrepvineKey("\(number)")) {
                 starts.add(number)
@@ -67,9 +69,8 @@ extension ComputeTests {
     @Test("\"not found\" is shared by all clients, is no value, and ends with a delete")
     func notFound() async throws {
         try await withClients { first, second in
-            let (runs, policy) = (
-                Journal<Void>(), GrepvineComputePolicy(notFoundTTL: .seconds(600))
-            )
+            let runs = Journal<Void>()
+            let policy = GrepvineComputePolicy(notFoundTTL: .seconds(600))
             func read(_ client: GrepvineClient) async throws -> [UInt8]? {
                 try await client.bytes.with(policy: policy).getOrCompute("k") {
                     runs.add(())

@@ -44,7 +44,8 @@ extension ComputeTests {
         arguments: [false, true])
     func tagDuringComputation(waitsForOld: Bool) async throws {
         try await withClients { first, second in
-            let (old, new) = (Gated("old"), Gated("new"))
+            let old = Gated("old")
+            let new = Gated("new")
             func call(_ work: Gated) -> Task<String, any Error> {
                 Task {
                     try await first.strings.with(policy: .init(tags: ["x"])).getOrCompute(
@@ -83,7 +84,8 @@ extension ComputeTests {
     @Test("a batch computes what is missing, unreadable or invalidated in one call")
     func batch() async throws {
         try await withClients { client, _ in
-            let (numbers, calls) = (client.keyspace("n:", of: Int.self), Journal<[String]>())
+            let numbers = client.keyspace("n:", of: Int.self)
+            let calls = Journal<[String]>()
             func read(tags: [String]) async throws -> [String: Int] {
                 let ids = ["1", "2", "3", "2", "none"]
                 return try await numbers.with(policy: .init(tags: tags)).getOrCompute(ids) {
@@ -124,7 +126,8 @@ extension ComputeTests {
     @Test("a batch stores its result although a later one has begun")
     func overlappingBatches() async throws {
         try await withClients { first, second in
-            let (started, gate) = (Journal<Void>(), Journal<Void>())
+            let started = Journal<Void>()
+            let gate = Journal<Void>()
             var later: Task<[String: Int], any Error>?
             _ = try await first.keyspace(of: Int.self).getOrCompute(["k"]) { missing in
                 try await Task.sleep(for: .milliseconds(600))

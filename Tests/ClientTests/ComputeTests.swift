@@ -34,8 +34,10 @@ struct ComputeTests {
         _ body: (GrepvineClient, GrepvineClient) async throws -> Void
     ) async throws {
         var node = GrepvineServerConfiguration()
-        (node.listenHost, node.port) = (FakeNode.unusedHost(), 0)
-        (node.respPort, node.httpPort) = (nil, nil)
+        node.listenHost = FakeNode.unusedHost()
+        node.port = 0
+        node.respPort = nil
+        node.httpPort = nil
         node.node.limits.maxValueSize = 10_000
         try await withServer(node) { server in
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
@@ -104,14 +106,17 @@ struct ComputeTests {
     @Test(
         "callers share one computation while the cluster is dead or hung", arguments: [false, true])
     func outage(isHung: Bool) async throws {
-        let (node, hooks) = (try FakeNode(1), RecordingHooks())
+        let node = try FakeNode(1)
+        let hooks = RecordingHooks()
         defer { node.stop() }
         node.hang()
         var configuration = GrepvineClientConfiguration(seeds: [
             isHung ? node.address : FakeCluster.deadAddress()
         ])
-        (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
-        (configuration.computeTimeout, configuration.hooks) = (.seconds(600), hooks.all)
+        configuration.timeout = .seconds(600)
+        configuration.connectTimeout = .seconds(600)
+        configuration.computeTimeout = .seconds(600)
+        configuration.hooks = hooks.all
         try await withGrepvineClient(configuration) { client in
             let work = Gated("v")
             let calls = (0..<20).map { _ in work.call(client) }
@@ -203,7 +208,9 @@ struct ComputeTests {
         arguments: [false, true], [false, true])
     func lateCaller(isLocal: Bool, waitsForOld: Bool) async throws {
         try await withClients { first, second in
-            let (old, new, client) = (Gated("old"), Gated("new"), isLocal ? first : second)
+            let old = Gated("old")
+            let new = Gated("new")
+            let client = isLocal ? first : second
             let early = old.call(first)
             await old.starts.count(1)
             try await second.strings.delete("k")

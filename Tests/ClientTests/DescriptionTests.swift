@@ -16,7 +16,8 @@ struct DescriptionTests {
             GrepHit.Line(number: 2, offset: 2, text: [0x62, 0xff], isMatch: true),
         ]
         var summary = GrepSummary()
-        (summary.missing, summary.reasons) = ([Partition(of: "k")], [.deadline])
+        summary.missing = [Partition(of: "k")]
+        summary.reasons = [.deadline]
         let cases: [(Any, String)] = [
             ([GrepvineContentType.json, .chunkedHash], "[json, hash]"),
             (GrepvineError.Code.timedOut, "timed-out"),

@@ -46,7 +46,8 @@ struct EmbeddedClusterTests {
             let first = cluster.servers[0]
             try await fill(cluster.client)
             var configuration = first.configuration
-            (configuration.port, configuration.node.seeds) = (0, [first.address])
+            configuration.port = 0
+            configuration.node.seeds = [first.address]
             configuration.shutdown = .leave(timeout: .seconds(60))
             let servers = try ["a", "b"].map { name in
                 configuration.node.name = name
@@ -66,7 +67,9 @@ struct EmbeddedClusterTests {
     @Test("replacing every instance three times over loses no key and fails no request")
     func redeployment() async throws {
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         configuration.hooks.logger = GrepvineLogger { _ in }
         var instances: [(server: GrepvineServer, task: Task<Void, any Error>)] = []
         defer { for instance in instances { instance.server.stop() } }
@@ -108,7 +111,9 @@ struct EmbeddedClusterTests {
     func leaveFails() async throws {
         let events = Journal<GrepvineLogEvent>()
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         configuration.shutdown = .leave(timeout: .seconds(600))
         configuration.hooks.logger = GrepvineLogger { events.add($0) }
         try await withServer(configuration) { _ in }

@@ -129,7 +129,8 @@ struct EmbeddedNodeTests {
     func concurrentBatches() async throws {
         try await withServer(Self.configuration) { server in
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
-            (configuration.maxInFlight, configuration.timeout) = (8, .seconds(60))
+            configuration.maxInFlight = 8
+            configuration.timeout = .seconds(60)
             try await withGrepvineClient(configuration) { client in
                 let keys = (0..<20).map { GrepvineKey("key-\($0)") }
                 for key in keys { try await client.stringsByKey.set(key, "v") }

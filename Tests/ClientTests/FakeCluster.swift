@@ -106,8 +106,11 @@ extension GrepvineClientConfiguration {
 
     /// A call times out first, so that it fails if it wrongly waits for a connection or an owner.
     mutating func extendTimeouts() {
-        (timeout, grepTimeout) = (.seconds(120), .seconds(120))
-        (connectTimeout, ownerTimeout, hedgesReads) = (.seconds(240), .seconds(240), false)
+        timeout = .seconds(120)
+        grepTimeout = .seconds(120)
+        connectTimeout = .seconds(240)
+        ownerTimeout = .seconds(240)
+        hedgesReads = false
     }
 }
 

@@ -140,8 +140,10 @@ final class FakeNode: @unchecked Sendable {
     /// Stops answering, like a paused process whose kernel still accepts connections.
     func hang() {
         lock.withLock {
-            (pong, greeting) = (nil, .noReply)
-            (script, ownerScript) = ({ _ in .hold }, { _ in .noReply })
+            pong = nil
+            greeting = .noReply
+            script = { _ in .hold }
+            ownerScript = { _ in .noReply }
         }
     }
 

@@ -40,7 +40,8 @@ struct FanOutTests {
             node.onOwnerFrame(Self.owner(10, "purple"))
         }
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
-        (configuration.hedgesReads, configuration.ownerTimeout) = (hedges, ownerTimeout)
+        configuration.hedgesReads = hedges
+        configuration.ownerTimeout = ownerTimeout
         configuration.maxInFlight = maxInFlight
         try await withGrepvineClient(configuration) { client in
             // Connect to the owners, which allows the client to coordinate.

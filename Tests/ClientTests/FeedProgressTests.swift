@@ -111,7 +111,8 @@ struct FeedProgressTests {
     @Test("streams that open and then fail do not extend the time for retries")
     func givesUp() {
         var failover = FeedFailover(retryFor: .seconds(10))
-        var (retries, reports) = ([Bool](), [Bool]())
+        var retries = [Bool]()
+        var reports = [Bool]()
         for second in [0, 5, 9, 10] {
             let now = Instant.start + .seconds(second)
             failover.received(.of([], "c"), isFirst: true, at: now)
@@ -125,7 +126,8 @@ struct FeedProgressTests {
     @Test("a feed that no node has served is tried three times, on each node in turn")
     func initialAttempts() {
         var failover = FeedFailover(retryFor: .seconds(60))
-        var (retries, avoided) = ([Bool](), [[GrepvineAddress]]())
+        var retries = [Bool]()
+        var avoided = [[GrepvineAddress]]()
         for node in [nodeA, nodeB, nil, nodeA] {
             retries.append(failover.retries(after: lost, from: node, at: .start))
             avoided.append(failover.avoided)

@@ -53,7 +53,8 @@ struct FeedTests {
 
     @Test("each batch ends with a checkpoint, and leaving the loop closes the stream")
     func batches() async throws {
-        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        let cluster = try FakeCluster(1)
+        let hooks = RecordingHooks()
         defer { cluster.stop() }
         let gap = ChangeEvent.gap(FeedGap(reason: .trimmed, partitions: 3))
         serve(cluster, [batch([], "c0"), batch([.of("a", 1), gap, .of("b", 2, .delete)], "c1")])
@@ -70,7 +71,8 @@ struct FeedTests {
 
     @Test("a feed moves to a node that is not a seed, without repeats", .long, arguments: 0..<3)
     func resumes(fault: Int) async throws {
-        let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
+        let cluster = try FakeCluster(2)
+        let hooks = RecordingHooks()
         defer { cluster.stop() }
         let faults: [FakeNode.Reaction] = [
             .close, .hold,

@@ -9,7 +9,9 @@ struct FrameworkStoreTests {
     private func withNode(_ body: (GrepvineClient) async throws -> Void) async throws {
         var configuration = GrepvineServerConfiguration()
         configuration.listenHost = FakeNode.unusedHost()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         try await withServer(configuration) { server in
             try await withGrepvineClient(.untimed(seeds: [server.address]), body)
         }

@@ -26,7 +26,8 @@ struct HookTests {
 
     @Test("each operation is timed once, with one handle for each series")
     func durations() async throws {
-        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        let cluster = try FakeCluster(1)
+        let hooks = RecordingHooks()
         try await observe(cluster, hooks) { client in
             for _ in 0..<3 { _ = try await client.strings.get("k") }
             _ = try await client.strings.get(["a", "b", "c"])
@@ -40,7 +41,8 @@ struct HookTests {
 
     @Test("the codes that a node invents cannot create series without limit")
     func errors() async throws {
-        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        let cluster = try FakeCluster(1)
+        let hooks = RecordingHooks()
         cluster.onData {
             .reply(
                 .failure(
@@ -56,7 +58,8 @@ struct HookTests {
 
     @Test("a lost connection and the retry are logged and counted, without keys or values")
     func retry() async throws {
-        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        let cluster = try FakeCluster(1)
+        let hooks = RecordingHooks()
         let reads = Atomic(0)
         cluster.onData { _ in
             reads.add(1, ordering: .relaxed).oldValue == 0
@@ -83,7 +86,8 @@ struct HookTests {
 
     @Test("the gauge follows the connections, and is zero after shutdown")
     func connections() async throws {
-        let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
+        let cluster = try FakeCluster(2)
+        let hooks = RecordingHooks()
         try await observe(cluster, hooks) { client in
             for node in 0..<2 { _ = try await client.stringsByKey.get(cluster.key(ownedBy: node)) }
             await hooks.updates.first { $0.contains { $0.value == 2 } }
@@ -94,7 +98,8 @@ struct HookTests {
 
     @Test("repeated rejections give one warning, which does not repeat the credentials")
     func rejection() async throws {
-        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks(minimum: .info))
+        let cluster = try FakeCluster(1)
+        let hooks = RecordingHooks(minimum: .info)
         cluster.nodes[0].onHello(
             .reject(GrepvineError.notApplied(.unauthenticated, "hunter2 is wrong")))
         try await observe(cluster, hooks) {
@@ -112,9 +117,11 @@ struct HookTests {
 
     @Test("a hook that never returns delays neither calls nor shutdown, and drops are counted")
     func blockedHook() async throws {
-        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        let cluster = try FakeCluster(1)
+        let hooks = RecordingHooks()
         defer { cluster.stop() }
-        let (release, entered) = (try Wakeup(), Journal<Void>())
+        let release = try Wakeup()
+        let entered = Journal<Void>()
         var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks.logger = GrepvineLogger { event in
             entered.add(())

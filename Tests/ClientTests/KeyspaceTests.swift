@@ -79,9 +79,11 @@ struct KeyspaceTests {
             guard case .grep(let query) = $0.request else { return .hold }
             var summary = GrepSummary()
             if query.cursor == nil {
-                (summary.limitReached, summary.cursor) = (true, "next")
+                summary.limitReached = true
+                summary.cursor = "next"
             } else if let reason {
-                (summary.missing, summary.reasons) = ([Partition(of: "d")], [reason])
+                summary.missing = [Partition(of: "d")]
+                summary.reasons = [reason]
             }
             let keys: [GrepvineKey] = query.cursor == nil ? ["a", "b"] : ["c"]
             let hits = keys.map { GrepHit(key: $0, version: FakeCluster.version, matchingLines: 0) }

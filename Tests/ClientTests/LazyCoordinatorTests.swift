@@ -80,7 +80,8 @@ struct LazyCoordinatorTests {
         while !pending.isEmpty {
             try #require(lazy.canHedge == eager.canHedge)
             if random.next() % 10 == 0 {
-                let (hedge, expected) = (lazy.hedge(), eager.hedge())
+                let hedge = lazy.hedge()
+                let expected = eager.hedge()
                 try #require(hedge == expected)
                 if let hedge { pending.append(hedge) }
             }

@@ -73,7 +73,8 @@ struct LifecycleTests {
         async let write = thrown { try await client.strings.set("k", "v") }
         await cluster.nodes[0].data(2)
         await client.shutdown()
-        let (first, second) = await (read, write)
+        let first = await read
+        let second = await write
         #expect(first?.code == .cancelled)
         #expect(first?.isDefinite == true)
         #expect(second?.code == .cancelled)

@@ -10,7 +10,8 @@ struct LivenessTests {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
         var configuration = GrepvineClientConfiguration(seeds: cluster.seeds)
-        (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
+        configuration.timeout = .seconds(600)
+        configuration.connectTimeout = .seconds(600)
         try await withGrepvineClient(configuration) { try await body($0, cluster) }
     }
 
@@ -61,7 +62,8 @@ struct LivenessTests {
     @Test("a node that answers is avoided for as long as the other members suspect it")
     func isolatedNode() async throws {
         try await withOwners { client, cluster in
-            let (nodes, key) = (cluster.nodes, cluster.key(ownedBy: 0))
+            let nodes = cluster.nodes
+            let key = cluster.key(ownedBy: 0)
             for node in nodes { _ = try await client.settings(of: node.address) }
             nodes[0].suspect(nodes[1], nodes[2])
             for node in nodes[1...] { node.suspect(nodes[0]) }

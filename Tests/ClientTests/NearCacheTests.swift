@@ -74,8 +74,10 @@ struct NearCacheTests {
 
     private func withNode(_ body: (GrepvineAddress) async throws -> Void) async throws {
         var configuration = GrepvineServerConfiguration()
-        (configuration.listenHost, configuration.port) = (FakeNode.unusedHost(), 0)
-        (configuration.respPort, configuration.httpPort) = (nil, nil)
+        configuration.listenHost = FakeNode.unusedHost()
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         try await withServer(configuration) { try await body($0.address) }
     }
 

@@ -13,10 +13,13 @@ struct ObservedOperationTests {
     ) async throws {
         var node = GrepvineServerConfiguration()
         node.listenHost = FakeNode.unusedHost()
-        (node.port, node.respPort, node.httpPort) = (0, nil, nil)
+        node.port = 0
+        node.respPort = nil
+        node.httpPort = nil
         try await withServer(node) { server in
             var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
-            (configuration.hooks, configuration.nearCache) = (hooks.all, nearCache)
+            configuration.hooks = hooks.all
+            configuration.nearCache = nearCache
             configuration.computesDuringOutage = false
             try await withGrepvineClient(configuration, body)
         }

@@ -8,7 +8,9 @@ struct PathTests {
     func members() async throws {
         var configuration = GrepvineServerConfiguration()
         configuration.listenHost = FakeNode.unusedHost()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         try await withServer(configuration) { server in
             try await withGrepvineClient(.untimed(seeds: [server.address])) { client in
                 let documents = client.strings

@@ -98,7 +98,8 @@ struct RoutingTests {
     func notOwner() async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
-        let (old, new) = (cluster.topology(epoch: 1), cluster.topology(epoch: 2, shift: 1))
+        let old = cluster.topology(epoch: 1)
+        let new = cluster.topology(epoch: 2, shift: 1)
         let key = cluster.key(ownedBy: 0)
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {

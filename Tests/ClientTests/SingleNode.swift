@@ -7,9 +7,10 @@ func withSingleNode(
     _ body: (GrepvineClient) async throws -> Void
 ) async throws {
     var node = GrepvineServerConfiguration()
-    (node.listenHost, node.port, node.respPort, node.httpPort) = (
-        FakeNode.unusedHost(), 0, nil, nil
-    )
+    node.listenHost = FakeNode.unusedHost()
+    node.port = 0
+    node.respPort = nil
+    node.httpPort = nil
     node.node.limits.maxValueSize = maxValueSize
     try await withServer(node) { server in
         var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])

@@ -13,7 +13,8 @@ struct TaggedValueTests {
     func busyTag() async throws {
         try await withTestCluster(nodes: 1) { [policy] cluster in
             let clients = try (0..<16).map { _ in try cluster.makeClient { $0.extendTimeouts() } }
-            let (starts, invalidations) = (Journal<Void>(), Journal<Void>())
+            let starts = Journal<Void>()
+            let invalidations = Journal<Void>()
             let calls = clients.map { client in
                 Task {
                     try await client.strings.with(policy: policy).getOrCompute("home") {
@@ -42,7 +43,8 @@ struct TaggedValueTests {
     @Test("a tagged value is a hit by every route, also after it has been compressed", .long)
     func hits() async throws {
         try await withTestCluster {
-            ($0.node.limits.valueCompression, $0.node.limits.minCompressionBytes) = (.always, 1)
+            $0.node.limits.valueCompression = .always
+            $0.node.limits.minCompressionBytes = 1
         } body: { cluster in
             let writer = try cluster.makeClient { $0.extendTimeouts() }
             let page = String(repeating: "lamp ", count: 200)

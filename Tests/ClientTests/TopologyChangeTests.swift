@@ -151,9 +151,8 @@ struct TopologyChangeTests {
             for seed in cluster.seeds { _ = try await client.settings(of: seed) }
             try await announce(try topology(2, members), by: cluster.nodes[0], to: client)
             for _ in 0..<20 {
-                let (text, settings) = (
-                    try await client.stringsByKey.get(key), try await client.settings()
-                )
+                let text = try await client.stringsByKey.get(key)
+                let settings = try await client.settings()
                 #expect(text == "n2" && settings.map(\.value) == ["n2"])
             }
         }
@@ -163,7 +162,8 @@ struct TopologyChangeTests {
     func seedLeaves() async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
-        let (seed, successor) = (cluster.nodes[0], cluster.nodes[1])
+        let seed = cluster.nodes[0]
+        let successor = cluster.nodes[1]
         let last = try topology(9, [successor.member])
         seed.onRequest(FakeCluster.script(seed, try topology(1, [seed.member])))
         successor.onRequest(FakeCluster.script(successor, last))
@@ -172,9 +172,8 @@ struct TopologyChangeTests {
             #expect(first == "n1")
             seed.announce(last)
             await seed.closed.count(1)
-            let (text, settings) = (
-                try await client.stringsByKey.get(key), try await client.settings()
-            )
+            let text = try await client.stringsByKey.get(key)
+            let settings = try await client.settings()
             #expect(text == "n2" && settings.map(\.value) == ["n2"])
             #expect(seed.hellos.all.count == 1)
         }
@@ -184,7 +183,8 @@ struct TopologyChangeTests {
     func grepAtFormerMember() async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
-        let (seed, successor) = (cluster.nodes[0], cluster.nodes[1])
+        let seed = cluster.nodes[0]
+        let successor = cluster.nodes[1]
         let batches = Journal<Void>()
         seed.onRequest { _ in
             batches.add(())

@@ -99,7 +99,8 @@ extension ClusterTests {
                         group.addTask {
                             let redis = try RedisTestClient(port: port)
                             for round in 0..<40 {
-                                let (from, to) = ((round + worker) % 3, (round + worker + 1) % 3)
+                                let from = (round + worker) % 3
+                                let to = (round + worker + 1) % 3
                                 _ = try redis.call("RPOPLPUSH", "queue:\(from)", "queue:\(to)")
                             }
                         }
@@ -210,7 +211,8 @@ extension ClusterTests {
         @Test("a list larger than the value size limit pops its elements in FIFO order")
         func longQueue() async throws {
             try await ProcessCluster.run { cluster in
-                let (first, second) = (try cluster.redis(0), try cluster.redis(1))
+                let first = try cluster.redis(0)
+                let second = try cluster.redis(1)
                 let filler = String(repeating: "j", count: 1_000)
                 var added = 0
                 while added < 12_000 {
@@ -302,7 +304,8 @@ extension ClusterTests {
         func oneNodeDead() async throws {
             try await ProcessCluster.run { cluster in
                 cluster.kill9(2)
-                let (pushing, moving) = (try cluster.redis(0), try cluster.redis(1))
+                let pushing = try cluster.redis(0)
+                let moving = try cluster.redis(1)
                 try await eventually("the surviving nodes accept commands") {
                     try pushing.call("RPUSH", "warm", "1").integer != nil
                 }
@@ -328,7 +331,8 @@ extension ClusterTests {
         @Test("a client that has seen one write of a transaction sees the others")
         func transactionOrder() async throws {
             try await ProcessCluster.run { cluster in
-                let (writer, reader) = (try cluster.redis(0), try cluster.redis(1))
+                let writer = try cluster.redis(0)
+                let reader = try cluster.redis(1)
                 for round in 0..<200 {
                     let job = "job:\(round)"
                     _ = try writer.call("SET", job, "data")
@@ -403,7 +407,8 @@ private final class LeaseTracker: @unchecked Sendable {
     func enter(_ token: GrepvineVersion) {
         lock.withLock {
             if isHeld || token.clock <= latest.clock { violations += 1 }
-            (isHeld, latest) = (true, token)
+            isHeld = true
+            latest = token
             count += 1
         }
     }

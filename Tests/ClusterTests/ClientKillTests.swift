@@ -9,7 +9,8 @@ extension ClusterTests {
         @Test("TYPE pubsub selects the subscribers, and TYPE normal the other clients")
         func byType() async throws {
             try await ProcessCluster.run { cluster in
-                let (admin, subscriber) = (try cluster.redis(0), try cluster.redis(0))
+                let admin = try cluster.redis(0)
+                let subscriber = try cluster.redis(0)
                 _ = try subscriber.call("SUBSCRIBE", "news")
                 let normal = try #require(try admin.call("CLIENT", "LIST", "TYPE", "normal").text)
                 try #require(normal.contains("flags=N") && !normal.contains("flags=P"))

@@ -20,7 +20,8 @@ extension ClusterTests {
             try await ProcessCluster.run(arguments: arguments) { cluster in
                 // A host name is resolved on a thread of its own.
                 let seed = GrepvineAddress(host: "localhost", port: cluster.plans[0].port)
-                var (direct, proxy) = (cluster.direct, cluster.proxy(0))
+                var direct = cluster.direct
+                var proxy = cluster.proxy(0)
                 direct.seeds = [seed]
                 if usesTLS {
                     direct.tls = .client(directory: certificates)

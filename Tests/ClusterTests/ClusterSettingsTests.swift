@@ -56,7 +56,8 @@ extension ClusterTests {
         func destructiveChange() async throws {
             let arguments = ["--max-memory", "16m", "--value-compression", "off"]
             try await ProcessCluster.run(arguments: arguments) { cluster in
-                let (redis, value) = (try cluster.redis(0), String(repeating: "x", count: 20_000))
+                let redis = try cluster.redis(0)
+                let value = String(repeating: "x", count: 20_000)
                 for index in 0..<800 { _ = try redis.call("SET", "k\(index)", value) }
                 let refused = try await Self.tool("config set eviction s3fifo", at: 0, cluster)
                 try #require(refused.code == 2 && refused.output.contains("--yes"))

@@ -19,7 +19,8 @@ extension ClusterTests {
         func twoCores() async throws {
             let ports = try LoopbackPort.consecutive(of: 6)
             let directory = try TemporaryDirectory()
-            let (data, log) = (directory.path + "/data", directory.path + "/log")
+            let data = directory.path + "/data"
+            let log = directory.path + "/log"
             func whileRunning(_ body: () throws -> Void) async throws {
                 let process = try ServerProcess(arguments(ports, 2, data), log: log)
                 defer { process.kill9() }

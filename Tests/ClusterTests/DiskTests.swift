@@ -56,7 +56,8 @@ extension ClusterTests {
         @Test("a node that starts from an old copy of its directory recovers before it votes")
         func oldCopy() async throws {
             try await Self.run("batch") { cluster in
-                let (files, directory) = (FileManager.default, Self.directory(cluster, 2))
+                let files = FileManager.default
+                let directory = Self.directory(cluster, 2)
                 try #require(try cluster.redis(2).call("SET", "k", "old") == .ok)
                 try await Self.awaitSync(cluster)
                 cluster.kill9(2)
@@ -153,7 +154,8 @@ extension ClusterTests {
                     _ = try await eventually("it ends") { try cluster.process(0).exitCode }
                     try cluster.start(0)
                     try await cluster.waitReady([0])
-                    let (waiting, pushing) = (try cluster.redis(0), try cluster.redis(2))
+                    let waiting = try cluster.redis(0)
+                    let pushing = try cluster.redis(2)
                     let end = ContinuousClock.now + .milliseconds(700)
                     while ContinuousClock.now < end {
                         try waiting.socket.write(RedisTestClient.command(["BLPOP", "jobs", "5"]))

@@ -119,7 +119,8 @@ extension ClusterTests {
                 var count = 0
                 let clients = try ports.map { try RedisTestClient(port: $0) }
                 while !Task.isCancelled || count <= 100 {
-                    let (key, value) = ("k\(count % 50)", "v\(count)")
+                    let key = "k\(count % 50)"
+                    let value = "v\(count)"
                     guard try clients[count % 3].call("SET", key, value) == .ok,
                         try clients[(count + 1) % 3].call("GET", key).text == value
                     else { throw HarnessError("operation \(count) failed") }

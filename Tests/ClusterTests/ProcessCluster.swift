@@ -146,7 +146,8 @@ final class ProcessCluster {
         -> GrepvineClientConfiguration
     {
         var configuration = base
-        (configuration.timeout, configuration.connectTimeout) = (harnessTimeout, harnessTimeout)
+        configuration.timeout = harnessTimeout
+        configuration.connectTimeout = harnessTimeout
         return configuration
     }
 

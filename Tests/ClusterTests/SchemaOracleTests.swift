@@ -24,7 +24,9 @@ struct SchemaOracleTests {
     func agrees() async throws {
         let (code, output) = try await ServerProcess.run(Self.python, [Self.script, "1", "400"])
         try #require(code == 0, "\(output.suffix(1000))")
-        var (rejected, unchanged, changed) = (0, 0, 0)
+        var rejected = 0
+        var unchanged = 0
+        var changed = 0
         for line in output.utf8.split(separator: 10) {
             let fields = line.split(separator: 9).map { Array($0) }
             let comment = Comment(rawValue: String(decoding: line, as: UTF8.self))
@@ -35,7 +37,8 @@ struct SchemaOracleTests {
                 continue
             }
             let stored = try schema.apply(to: fields[1])
-            let (original, expected) = (try Self.value(fields[1]), try Self.value(fields[3]))
+            let original = try Self.value(fields[1])
+            let expected = try Self.value(fields[3])
             try #require(try Self.value(stored ?? fields[1]) == expected, comment)
             try #require((stored == nil) == (original == expected), comment)
             try #require(try stored.flatMap { try schema.apply(to: $0) } == nil, comment)

@@ -118,7 +118,8 @@ func eventually<Value>(
 ) async throws -> Value {
     let clock = ContinuousClock()
     let end = clock.now + limit
-    var (last, isLate) = ("", false)
+    var last = ""
+    var isLate = false
     repeat {
         // The last poll begins after the deadline, because a busy test run may resume a task late.
         isLate = clock.now >= end

@@ -25,7 +25,8 @@ extension ClusterTests {
 
         private static func build(in directory: String) async throws -> String {
             let compiler = try #require(ServerProcess.find("clang"), "comes with Swift")
-            let (source, built) = (directory + "/sync.c", directory + "/sync.so")
+            let source = directory + "/sync.c"
+            let built = directory + "/sync.so"
             try library.write(toFile: source, atomically: true, encoding: .utf8)
             let result = try await ServerProcess.run(
                 compiler, ["-shared", "-fPIC", "-o", built, source])
@@ -39,7 +40,8 @@ extension ClusterTests {
         func olderValue(policy: String) async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
                 let directory = cluster.directory.path
-                let (failure, records) = (directory + "/fails", directory + "/data/records")
+                let failure = directory + "/fails"
+                let records = directory + "/data/records"
                 cluster.plans[0].arguments += ["--data", directory + "/data", "--fsync", policy]
                 cluster.plans[0].environment = [
                     "LD_PRELOAD": try await Self.build(in: directory), "SYNC_MICROSECONDS": "0",

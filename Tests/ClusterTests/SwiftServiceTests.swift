@@ -111,7 +111,8 @@ extension ClusterTests {
         func lostLease() async throws {
             try await ProcessCluster.run(1) { cluster in
                 try await withGrepvineClient(cluster.direct) { client in
-                    var (hasRun, failure): (Bool, GrepvineError?) = (false, nil)
+                    var hasRun: Bool = false
+                    var failure: GrepvineError? = nil
                     // A slow machine can lose so short a lease before the closure begins.
                     try await eventually("the closure has run") { () -> Bool in
                         do {
@@ -174,7 +175,8 @@ extension ClusterTests {
             of client: GrepvineClient, including expected: Set<GrepvineKey>,
             during work: () async throws -> Void
         ) async throws -> Set<GrepvineKey> {
-            var (keys, hasWorked): (Set<GrepvineKey>, Bool) = ([], false)
+            var keys: Set<GrepvineKey> = []
+            var hasWorked: Bool = false
             for try await event in client.bytes.changes() {
                 if case .update(let change) = event { keys.insert(change.key) }
                 guard case .checkpoint(_, let isCaughtUp, _) = event else { continue }

@@ -29,7 +29,8 @@ extension ClusterTests {
         @Test("watch outlives its node, and a signal or a closed pipe ends a follower")
         func watch() async throws {
             try await ProcessCluster.run(3) { cluster in
-                let (binary, folder) = (ServerProcess.binary, cluster.directory.path)
+                let binary = ServerProcess.binary
+                let folder = cluster.directory.path
                 let servers = cluster.plans.map { ["--server", "\($0.address)"] }
                 let watch = try ServerProcess(
                     ["watch", "--json"] + servers[0], log: folder + "/watch")

@@ -58,7 +58,8 @@ final class AccessTests {
     private func client(_ credentials: GrepvineCredentials?) -> GrepvineClientConfiguration {
         var configuration = GrepvineClientConfiguration(seeds: seeds)
         configuration.tls = GrepvineTLSConfiguration(caFile: directory.path + "/ca.pem")
-        (configuration.credentials, configuration.timeout) = (credentials, .seconds(120))
+        configuration.credentials = credentials
+        configuration.timeout = .seconds(120)
         configuration.connectTimeout = .seconds(120)
         return configuration
     }

@@ -114,7 +114,8 @@ final class CertificateTests {
     @Test("a mismatch of TLS and plaintext is reported without a timeout")
     func mismatch() async throws {
         try directory.create()
-        let (secure, plain) = (try secureNode(), try SingleNodeFixture())
+        let secure = try secureNode()
+        let plain = try SingleNodeFixture()
         #expect(await secure.run("get", "k").errors.contains("TLS"))
         let run = await plain.run("get", "k", "--tls-dir", RawArgument(path))
         #expect(run.errors.contains("does the node use TLS?"))

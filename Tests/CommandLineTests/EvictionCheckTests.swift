@@ -26,7 +26,8 @@ struct EvictionCheckTests {
     @Test(
         "load, import and restore succeed only if nothing is evicted", .long, arguments: [1, 400])
     func exitCode(count: Int) async throws {
-        let (files, copies) = (try ImportDirectory(), try ImportDirectory())
+        let files = try ImportDirectory()
+        let copies = try ImportDirectory()
         defer { withExtendedLifetime((files, copies)) {} }
         let value = [UInt8](repeating: 118, count: 50_000)
         for number in 0..<count { try files.write(value, to: "\(number)") }

@@ -22,7 +22,8 @@ final class FakeCollector: @unchecked Sendable {
     init(_ responses: [(head: String, body: String)]) throws {
         (listener, port) = try listenOnLoopback()
         Thread.detachNewThread { [self] in
-            var (responses, unanswered) = (responses[...], [listener])
+            var responses = responses[...]
+            var unanswered = [listener]
             defer { for descriptor in unanswered { close(descriptor) } }
             while case let peer = accept(listener, nil, nil), peer >= 0 {
                 if let request = Self.read(peer) { lock.withLock { received.append(request) } }

@@ -39,7 +39,8 @@ final class FakeMigrationSource: Sendable {
     private let received = Mutex<[String: [[String]]]>([:])
 
     init(_ items: [Item], faults: @escaping Faults = { _, _ in nil }) {
-        (self.items, self.faults) = (items, faults)
+        self.items = items
+        self.faults = faults
     }
 
     /// Returns the arguments of each command with this name so far.

@@ -11,7 +11,8 @@ struct FlagReferenceTests {
         let root = (0..<3).reduce(URL(fileURLWithPath: #filePath)) { url, _ in
             url.deletingLastPathComponent()
         }
-        let (file, page) = (root.appendingPathComponent("docs/reference/flags.md"), Self.page)
+        let file = root.appendingPathComponent("docs/reference/flags.md")
+        let page = Self.page
         if ProcessInfo.processInfo.environment["UPDATE_REFERENCE"] == "1" {
             try page.write(to: file, atomically: true, encoding: .utf8)
         }
@@ -32,7 +33,8 @@ struct FlagReferenceTests {
 
             """
         let unstable = Command.all.filter { !$0.stabilityNote.isEmpty }.map(\.name)
-        var (titles, entries) = ([String](), [String: String]())
+        var titles = [String]()
+        var entries = [String: String]()
         for setting in Setting.all {
             let commands = setting.commands.filter { !unstable.contains($0) }
             guard !commands.isEmpty else { continue }

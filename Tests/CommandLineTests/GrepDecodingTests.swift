@@ -100,7 +100,8 @@ struct GrepDecodingTests {
     @Test("a binary line is printed as the text around its match, except with -a")
     func binary() async throws {
         let node = try SingleNodeFixture()
-        let (long, shown) = (String(repeating: "é", count: 99), String(repeating: "é", count: 29))
+        let long = String(repeating: "é", count: 99)
+        let shown = String(repeating: "é", count: 29)
         let value: [UInt8] = Array("\(long)\0needle\r".utf8) + [0x94]
         _ = await node.run("set", "k", RawArgument(value))
         #expect(await node.run("grep", "needle").output == "k:…\(shown)\\x00needle\\x0d\\x94\n")

@@ -14,7 +14,10 @@ struct ImportExportTests {
     private let node: SingleNodeFixture
     private let directory: ImportDirectory
 
-    init() throws { (node, directory) = (try SingleNodeFixture(), try ImportDirectory()) }
+    init() throws {
+        node = try SingleNodeFixture()
+        directory = try ImportDirectory()
+    }
 
     private func lines(_ count: Int, _ line: (Int) -> String) throws -> RawArgument {
         try directory.write((1...count).map { line($0) + "\n" }.joined().utf8)
@@ -299,7 +302,8 @@ struct ImportExportTests {
         let note = try #require(found)
         let counts: [Int] = note.split(separator: " ").compactMap { Int($0) }
         let keys: [Substring] = await small.run("keys").output.split(separator: "\n")
-        let (least, most) = (counts[0], counts.reduce(0, +))
+        let least = counts[0]
+        let most = counts.reduce(0, +)
         #expect(least > 0)
         #expect((least...most).contains(keys.count), "\(keys.count) keys; \(note)")
     }
@@ -311,7 +315,8 @@ struct ImportExportTests {
         let options = try ImportOptions(ToolRun.values("import", ["--key", "id"]).values)
         let fingerprint = options.fingerprint(content: file.digest)
         let work = ImportJob(name: "", size: file.size, fingerprint: fingerprint, partSize: 1200)
-        let (id, address) = ("import-\(fingerprint.prefix(24))", node.server.address)
+        let id = "import-\(fingerprint.prefix(24))"
+        let address = node.server.address
         try await withGrepvineClient(GrepvineClientConfiguration(seeds: [address])) { client in
             _ = try await client.job(.create(.importFile(work), id: id))
             let lease = try #require(try await client.job(.claim(id, worker: "other")).lease)

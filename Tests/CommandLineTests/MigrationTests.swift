@@ -47,7 +47,10 @@ struct MigrationTests {
     func copies() async throws {
         let run = try await copy(
             FakeMigrationSource([
-                Item("").with { ($0.name, $0.expiry) = ([0, 0xff], 4_000_000_000_123) },
+                Item("").with {
+                    $0.name = [0, 0xff]
+                    $0.expiry = 4_000_000_000_123
+                },
                 Item("h", "f\tv\n", .hash).with { $0.database = 3 },
                 Item("deleted").with { $0.payload = nil }, Item("expired").with { $0.expiry = 5 },
             ]))
@@ -60,7 +63,9 @@ struct MigrationTests {
     @Test("a document of RedisJSON becomes a JSON string with the same expiry")
     func json() async throws {
         let item = Item("j").with {
-            ($0.type, $0.payload, $0.expiry) = ("ReJSON-RL", Array("[1]".utf8), 4_000_000_000_123)
+            $0.type = "ReJSON-RL"
+            $0.payload = Array("[1]".utf8)
+            $0.expiry = 4_000_000_000_123
         }
         #expect(try await copy(FakeMigrationSource([item])).code == .success)
         let copied = try #require(try await entry("j"))
@@ -71,7 +76,10 @@ struct MigrationTests {
     @Test("each key that cannot be copied is named with its type", arguments: [false, true])
     func rejections(isDryRun: Bool) async throws {
         let source = FakeMigrationSource([
-            Item("a\n").with { ($0.type, $0.payload) = ("array", Self.arrayPayload) },
+            Item("a\n").with {
+                $0.type = "array"
+                $0.payload = Self.arrayPayload
+            },
             Item("long", String(repeating: "x", count: 501)),
             Item("huge", String(repeating: "x", count: 2000)), Item("good"), Item(""),
             Item("@db1/a"), Item("far").with { $0.database = 16 },

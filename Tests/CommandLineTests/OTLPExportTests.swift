@@ -27,7 +27,10 @@ struct OTLPExportTests {
             name: "a\"é\n", kind: .client, startTime: 1_798_320_000_000_000_001, endTime: .max,
             attributes: ["n": .integer(-7)], isError: true)
         let first = GrepvineSpanBatch(cluster: "c", node: "n1", spans: [span])
-        (span.parentSpanID, span.name, span.attributes, span.isError) = (nil, "b", [:], false)
+        span.parentSpanID = nil
+        span.name = "b"
+        span.attributes = [:]
+        span.isError = false
         var bytes: [UInt8] = []
         OTLPEncoder(resource: ["service.name": "s"]).encode(
             [first, GrepvineSpanBatch(cluster: "c", node: "n1", spans: [span])], to: &bytes)

@@ -178,7 +178,8 @@ struct OutputFormatTests {
         #expect(GrepOutcome.ranges((1...9).map { 2 * $0 }).hasSuffix(" 14, 16 and others"))
         summary = GrepSummary()
         summary.limitReached = true
-        (query.limit, query.maxReplyBytes) = (nil, 2048)
+        query.limit = nil
+        query.maxReplyBytes = 2048
         #expect(
             GrepOutcome(summary, hasMatches: true, query: query).messages
                 == ["stopped at --max-reply-bytes 2k: more results are available"])

@@ -125,7 +125,8 @@ struct RipgrepParityTests {
             "grep", (isNamed ? ["--raw", "--binary"] : ["--raw"]) + words)
         var request = try GrepCommandOptions(values, arguments: arguments, console: console)
         if request.style.escapesBinaryLines {
-            (request.query.binary, request.style.escapesBinaryLines) = (.skip, false)
+            request.query.binary = .skip
+            request.style.escapesBinaryLines = false
         }
         return request
     }
@@ -136,7 +137,8 @@ struct RipgrepParityTests {
     ) throws {
         guard !words.contains("--json") else {
             for line in bytes.split(separator: 10) {
-                let (ours, expected) = (try record(Data(line)), try theirs.line().map(record))
+                let ours = try record(Data(line))
+                let expected = try theirs.line().map(record)
                 try #require(ours == expected, "\(words)")
             }
             return

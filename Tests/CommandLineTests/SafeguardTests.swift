@@ -26,8 +26,11 @@ struct SafeguardTests {
         arguments: [(0, 0), (100, 0), (1000, 400)])
     func displaced(witnessedBytes: Int, expected: Int) {
         var node = NodeHealth()
-        (node.memory, node.evictionStart, node.witnessedBytes) = (900, 1000, witnessedBytes)
-        (node.storedBytes, node.originalBytes) = (800, 1600)
+        node.memory = 900
+        node.evictionStart = 1000
+        node.witnessedBytes = witnessedBytes
+        node.storedBytes = 800
+        node.originalBytes = 1600
         #expect(EvictionForecast.displacedBytes(on: node) == expected)
     }
 

@@ -141,7 +141,8 @@ struct ServeTests {
         #expect(fromCLI.node.scriptEngine != nil)
         fromCLI.node.scriptEngine = nil
         // Both derive the name from the host name, which is faked in tests.
-        (fromCLI.node.name, fromCLI.node.host) = ("", "")
+        fromCLI.node.name = ""
+        fromCLI.node.host = ""
         // The advertised host defaults to the listen host.
         #expect(fromCLI.advertisedHost == fromCLI.listenHost)
         fromCLI.advertisedHost = nil

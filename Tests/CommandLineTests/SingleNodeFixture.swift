@@ -29,7 +29,8 @@ final class SingleNodeFixture {
     /// The configuration of a client whose calls do not time out on a busy machine.
     var clientConfiguration: GrepvineClientConfiguration {
         var configuration = GrepvineClientConfiguration(seeds: [server.address])
-        (configuration.timeout, configuration.connectTimeout) = (.seconds(120), .seconds(120))
+        configuration.timeout = .seconds(120)
+        configuration.connectTimeout = .seconds(120)
         return configuration
     }
 

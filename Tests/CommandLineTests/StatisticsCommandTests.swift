@@ -41,7 +41,8 @@ struct StatisticsCommandTests {
     func warning() {
         var statistics = PrefixStatistics()
         #expect(statistics.warning == nil)
-        (statistics.missingPartitions, statistics.reasons) = (3, [.unreachable])
+        statistics.missingPartitions = 3
+        statistics.reasons = [.unreachable]
         #expect(
             statistics.warning
                 == "incomplete: 3 of 1024 partitions not counted: no replica is reachable")

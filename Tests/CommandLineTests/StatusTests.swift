@@ -41,12 +41,13 @@ struct StatusTests {
                 var node = ClusterHealth.MemberHealth(member: member)
                 if member.liveness == .alive {
                     var nodeHealth = NodeHealth()
-                    (nodeHealth.keys, nodeHealth.memory, nodeHealth.memoryLimit) = (
-                        1234, 3 << 20, 48 << 20
-                    )
+                    nodeHealth.keys = 1234
+                    nodeHealth.memory = 3 << 20
+                    nodeHealth.memoryLimit = 48 << 20
                     node.health = nodeHealth
                     var report = RepairReport()
-                    (report.partitions, report.maxTimeSinceInSync) = (1024, .seconds(12))
+                    report.partitions = 1024
+                    report.maxTimeSinceInSync = .seconds(12)
                     node.repair = report
                 }
                 change(&node)
@@ -83,7 +84,9 @@ struct StatusTests {
         let health = Self.health(all) {
             var reads = ReadCounts()
             reads.hits = $0.member.name == "n1" ? 120 : 0
-            (reads.misses, reads.sampledMisses, reads.evictedMisses) = (10, 4, 1)
+            reads.misses = 10
+            reads.sampledMisses = 4
+            reads.evictedMisses = 1
             $0.health?.recentReads = reads
             $0.health?.storedBytes = 1000
             $0.health?.indexedBytes = 925
@@ -242,7 +245,10 @@ struct StatusTests {
                 .problems
         }
         #expect(
-            problems { ($0.health, $0.failure) = (nil, "not within 5 s") }
+            problems {
+                $0.health = nil
+                $0.failure = "not within 5 s"
+            }
                 == ["n3 is not responding: not within 5 s"])
         #expect(
             problems { $0.health?.problem = "not ready: recovering 7 partitions" }

@@ -37,7 +37,8 @@ struct TextLayoutTests {
                 httpPort: 8379,
                 zone: fill(zone), liveness: number == 2 ? .dead : .alive, incarnation: 12,
                 bootEpoch: 1, ownedPartitions: 1024, recoveringPartitions: 300)
-            (member.roundTripTime, member.clockOffset) = (.milliseconds(120), .seconds(-3600))
+            member.roundTripTime = .milliseconds(120)
+            member.clockOffset = .seconds(-3600)
             return member
         }
     }
@@ -50,8 +51,11 @@ struct TextLayoutTests {
             members: seen.prefix(3).map { Member(id: $0.id, name: $0.name, address: $0.address) },
             replicas: 3)
         let nodes = seen.prefix(3).map { member in
-            var (node, health) = (ClusterHealth.MemberHealth(member: member), NodeHealth())
-            (health.keys, health.memory, health.memoryLimit) = (123_456_789, 999 << 20, 1000 << 20)
+            var node = ClusterHealth.MemberHealth(member: member)
+            var health = NodeHealth()
+            health.keys = 123_456_789
+            health.memory = 999 << 20
+            health.memoryLimit = 1000 << 20
             node.health = health
             return node
         }

@@ -11,7 +11,8 @@ struct ChunkPatchTests {
     func randomEdits(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
         let chunk = Array((0..<20).map { "n\($0)\tstored\n" }.joined().utf8)
-        var (text, patch) = (chunk, try #require(ChunkPatch([])))
+        var text = chunk
+        var patch = try #require(ChunkPatch([]))
         for step in 0..<60 {
             let name = "n\(Int.random(in: 0..<30, using: &random))"
             let gap = Codec.end(ofFirst: Int.random(in: 0..<25, using: &random), in: text)
@@ -24,9 +25,8 @@ struct ChunkPatchTests {
             patch.write(to: &encoded)
             #expect(ChunkPatch(encoded[...]) == patch && patch.applied(to: chunk) == text)
             for name in (0..<30).map({ Array("n\($0)".utf8) }) {
-                let (found, range) = (
-                    patch.line(of: name, in: chunk), Codec.line(of: name, in: text)
-                )
+                let found = patch.line(of: name, in: chunk)
+                let range = Codec.line(of: name, in: text)
                 #expect(found?.range == range && found?.text == range.map { text[$0] })
             }
         }

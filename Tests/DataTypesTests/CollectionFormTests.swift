@@ -197,7 +197,8 @@ struct CollectionFormTests {
         "a command has the same reply and effect on both forms",
         arguments: commands(examples + ";" + unorderedExamples))
     func sameResult(_ command: String) {
-        var (small, chunked) = (Self.forms[0], Self.forms[1])
+        var small = Self.forms[0]
+        var chunked = Self.forms[1]
         var replies = [small.run(command), chunked.run(command)].map { $0.text(brackets: false) }
         #expect(!replies[0].hasPrefix("ERR") && !replies[0].hasPrefix("WRONGTYPE"))
         if Self.unorderedExamples.contains(command) {
@@ -212,7 +213,8 @@ struct CollectionFormTests {
         arguments: commands(genericExamples))
     func genericCommand(_ example: String) {
         for key in Self.collections + ["text"] {
-            var (small, chunked) = (Self.forms[0], Self.forms[1])
+            var small = Self.forms[0]
+            var chunked = Self.forms[1]
             let command = example.replacing("KEY", with: key)
             #expect(small.run(command) == chunked.run(command), "\(key)")
             #expect(small.contents == chunked.contents, "\(key)")
@@ -222,7 +224,8 @@ struct CollectionFormTests {
     @Test("a block of all examples has the same effect as the examples one by one", .long)
     func block() {
         let commands = Self.commands(Self.examples).filter { $0 != "ltrim list 9 8" }
-        var (single, block) = (Self.forms[0], Self.forms[1])
+        var single = Self.forms[0]
+        var block = Self.forms[1]
         let replies = block.run(commands.map { $0.split(separator: " ").map { Array($0.utf8) } })
         for (command, reply) in zip(commands, replies) {
             #expect(single.run(command) == reply, "\(command)")
@@ -302,7 +305,8 @@ struct CollectionFormTests {
             return keyspace.records["hash"]?.bytes ?? []
         }
         let dropped = RootRecord.chunkNames(in: roots[0], missingFrom: roots[1])
-        let (old, new) = (RootRecord.chunkNames(in: roots[0]), RootRecord.chunkNames(in: roots[1]))
+        let old = RootRecord.chunkNames(in: roots[0])
+        let new = RootRecord.chunkNames(in: roots[1])
         #expect(dropped == old.filter { !new.contains($0) })
     }
 
@@ -315,7 +319,8 @@ struct CollectionFormTests {
             records[InternalKey.chunk($0, of: "hash")]?.bytes
         }
         var context = AtomicCommand.Context.inspection
-        (context.chunkSize, context.isShortOfSpace) = (keyspace.chunkSize, isShortOfSpace)
+        context.chunkSize = keyspace.chunkSize
+        context.isShortOfSpace = isShortOfSpace
         #expect(AtomicCommand("hdel", "f40").apply(to: &value, context) == .integer(1))
         keyspace.write(value, to: "hash")
         let after = RootRecord.chunkNames(in: try #require(keyspace.records["hash"]).bytes)
@@ -330,7 +335,8 @@ struct CollectionFormTests {
         root.chunks = ChunkCache { [records = keyspace.records] in
             records[InternalKey.chunk($0, of: GrepvineKey(key))]?.bytes
         }
-        var (value, context): (StoredValue?, _) = (root, AtomicCommand.Context.inspection)
+        var value: StoredValue? = root
+        var context = AtomicCommand.Context.inspection
         context.chunkSize = keyspace.chunkSize
         for name in names {
             #expect(AtomicCommand.rewrite(ofChunk: name).apply(to: &value, context) == .ok)
@@ -346,10 +352,8 @@ struct CollectionFormTests {
     func cells() throws {
         var random = SeededGenerator(seed: 3)
         for _ in 0..<20_000 {
-            let (longitude, latitude) = (
-                Double.random(in: -180...180, using: &random),
-                Double.random(in: -85...85, using: &random)
-            )
+            let longitude = Double.random(in: -180...180, using: &random)
+            let latitude = Double.random(in: -85...85, using: &random)
             let spread = [0.001, 0.1, 5, 180].randomElement(using: &random)!
             var east = longitude + Double.random(in: -spread...spread, using: &random)
             if abs(east) > 180 { east -= east > 0 ? 360 : -360 }

@@ -76,7 +76,8 @@ struct CollectionLineTests {
     func escapes(byte: UInt8) {
         for offset in 0..<40 {
             var value: [UInt8] = (0..<40).map { $0.isMultiple(of: 2) ? 8 : 11 }
-            (value[offset], value[39]) = (byte, byte)
+            value[offset] = byte
+            value[39] = byte
             let elements = [CollectionElement(value, value), CollectionElement([], [])]
             let text = CollectionTextCodec.encode(elements)
             #expect(text.count == 84 + (offset == 39 ? 2 : 4))

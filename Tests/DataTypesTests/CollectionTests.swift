@@ -149,7 +149,8 @@ struct CollectionTests {
         ]
         var generator = SeededGenerator(seed: 12)
         for names in names {
-            var (cached, reencoded) = (StoredValue?.none, StoredValue?.none)
+            var cached = StoredValue?.none
+            var reencoded = StoredValue?.none
             var changes = 0
             for time in 0..<3_000 {
                 let name = String(names.randomElement(using: &generator)!)

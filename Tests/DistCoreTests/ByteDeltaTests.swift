@@ -47,7 +47,8 @@ struct ByteDeltaTests {
         changed.removeSubrange(100..<600)
         changed[0] = "first"
         changed.append("last")
-        let (base, new) = (Self.text(lines), Self.text(changed))
+        let base = Self.text(lines)
+        let new = Self.text(changed)
         let delta = try #require(Self.delta(base, new))
         #expect(delta.count < 150)
         #expect(Self.applied(delta, to: base) == new)
@@ -55,7 +56,8 @@ struct ByteDeltaTests {
 
     @Test("unrelated texts have no small delta")
     func unrelated() {
-        let (base, new) = ((0..<500).map { "old \($0)" }, (0..<500).map { "new \($0)" })
+        let base = (0..<500).map { "old \($0)" }
+        let new = (0..<500).map { "new \($0)" }
         #expect(Self.delta(Self.text(base), Self.text(new), maxSize: 2000) == nil)
     }
 

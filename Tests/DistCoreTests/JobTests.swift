@@ -85,7 +85,8 @@ struct JobTests {
         var query = GrepQuery("secret")
         query.filter.jsonPath = "$.secret"
         query.filter.globs = ["*secret"]
-        (query.filter.required, query.filter.excluded) = (["secret 1"], ["secret 2"])
+        query.filter.required = ["secret 1"]
+        query.filter.excluded = ["secret 2"]
         let work = JobSpecification.grep(GrepJob(query, .delete))
         var job = Job(id: "j", work, owner: JobOwner(name: "ann", generation: 1), now: Self.at(0))
         #expect(job.subject == "secret")
@@ -173,7 +174,8 @@ struct JobTests {
 
     @Test("the index drops the oldest finished jobs, and entries whose creation was given up")
     func retention() throws {
-        var (index, dropped) = (JobIndex(), [String]())
+        var index = JobIndex()
+        var dropped = [String]()
         for number in 0..<Int64(JobIndex.maxFinished + 2) {
             var job = Self.job(id: "j\(number)")
             try index.add(job.id, owner: "ann", isAdministrator: false, now: Self.at(number))

@@ -117,9 +117,8 @@ struct JointQuorumTests {
 
     @Test("a resent version that a quorum of the previous epoch holds may have been read")
     func previousEpoch() {
-        var (own, resent) = (
-            Self.jointWrite(.quorum, .resent), Self.jointWrite(.quorum, .resent)
-        )
+        var own = Self.jointWrite(.quorum, .resent)
+        var resent = Self.jointWrite(.quorum, .resent)
         resent.includePreviousEpoch()
         let replies = [.accepted, .accepted, Self.newer, Self.newer]
         let steps = [

@@ -8,7 +8,8 @@ struct KeyHashTests {
         // Without the secret, these bytes would make the first factor zero.
         let prefix: [UInt8] = [0xdb, 0x28, 0xb4, 0xa0, 0xd1, 0x7e, 0x03, 0xe7]
         let keys = ["aaaaaaaa", "bbbbbbbb"].map { prefix + Array($0.utf8) }
-        let (seed, partition) = (UInt64(0x1234_5678_9abc_def1), Partition(number: 0))
+        let seed = UInt64(0x1234_5678_9abc_def1)
+        let partition = Partition(number: 0)
         let hashes = keys.map { key in
             key.withRawSpan { KeyHash($0, partition: partition, seed: seed) }
         }

@@ -3,9 +3,10 @@ import Testing
 
 @Suite("Keyrings")
 struct KeyringTests {
-    private static let (a, b, c, d) = (
-        KeyID(rawValue: 1), KeyID(rawValue: 2), KeyID(rawValue: 3), KeyID(rawValue: 4)
-    )
+    private static let a = KeyID(rawValue: 1)
+    private static let b = KeyID(rawValue: 2)
+    private static let c = KeyID(rawValue: 3)
+    private static let d = KeyID(rawValue: 4)
 
     private static func ring(_ keys: [KeyID], _ primary: KeyID, number: UInt64 = 5) throws
         -> KeyringMetadata

@@ -42,7 +42,8 @@ private struct Fixture {
     }
 
     mutating func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> StoredEntry?? {
-        let (bytes, hash) = (key.bytes, cache.hash(of: key))
+        let bytes = key.bytes
+        let hash = cache.hash(of: key)
         return cache.lookup(bytes.span.bytes, hash: hash, atLeast: atLeast, at: instant)
     }
 
@@ -189,9 +190,11 @@ struct NearCacheTests {
 
     @Test("memory stays within the limit, and every hit is the value last stored")
     func limit() {
-        var (near, random) = (Fixture(maxBytes: 40_000), SeededGenerator(seed: 1))
+        var near = Fixture(maxBytes: 40_000)
+        var random = SeededGenerator(seed: 1)
         var stored: [GrepvineKey: StoredEntry] = [:]
-        var (largest, wrong) = (0, 0)
+        var largest = 0
+        var wrong = 0
         for step in 0..<4000 {
             let key = GrepvineKey("a-longer-key-\(Int.random(in: 0..<300, using: &random))")
             if let hit = near.lookup(key), hit != stored[key] { wrong += 1 }

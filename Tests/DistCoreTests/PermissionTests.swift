@@ -75,8 +75,10 @@ struct PermissionTests {
         account.passwords = [
             PasswordHash(salt: [1], hash: [2]), PasswordHash(salt: [3], hash: [4]),
         ]
-        (account.generation, account.comment) = (7, "two\nlines")
-        (account.secretDigest, account.expiry) = ([9], GrepvineTime(milliseconds: 12))
+        account.generation = 7
+        account.comment = "two\nlines"
+        account.secretDigest = [9]
+        account.expiry = GrepvineTime(milliseconds: 12)
         #expect(Account(name: "u", encoded: account.encoded) == account)
         #expect(Account(name: "u", encoded: account.encoded + "\nnew-rule") == nil)
     }

@@ -82,9 +82,8 @@ struct PlacementTests {
             let loads = PartitionCounts(next)
             #expect(loads.all.max() ?? 0 <= (1024 * width + size - 1) / size)
             #expect(loads.first.max() ?? 0 <= (1024 + size - 1) / size)
-            let (moved, minimum) = (
-                moves(from: topology, to: next), minMoves(from: topology, to: next)
-            )
+            let moved = moves(from: topology, to: next)
+            let minimum = minMoves(from: topology, to: next)
             #expect(Double(moved) <= 1.02 * Double(minimum) + 1, "\(size): \(moved) of \(minimum)")
             topology = next
         }

@@ -65,7 +65,8 @@ struct PlacementZoneTests {
         #expect(loads.all.max() ?? 0 <= (3072 + count - 1) / count)
         #expect(loads.first.max() ?? 0 <= (1024 + count - 1) / count)
         let new = old.changing(members: members + [member(count, zone: "zone-0")])
-        let (moved, least) = (moves(from: old, to: new), minMoves(from: old, to: new))
+        let moved = moves(from: old, to: new)
+        let least = minMoves(from: old, to: new)
         #expect(Double(moved) <= 1.02 * Double(least) + 1, "\(moved) of \(least)")
         Self.expectSpread(new, "grown")
     }

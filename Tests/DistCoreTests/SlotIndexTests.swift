@@ -5,7 +5,8 @@ import Testing
 struct SlotIndexTests {
     @Test("the index agrees with a dictionary and never gives a slot to two keys")
     func model() {
-        var (index, model) = (SlotIndex(), [UInt64: Int]())
+        var index = SlotIndex()
+        var model = [UInt64: Int]()
         var generator = SeededGenerator(seed: 3)
         for _ in 0..<20_000 {
             let key = generator.next() % 300

@@ -130,7 +130,8 @@ struct TopologyDraftTests {
             draft.remove(node(number))
             draft.replan()
             let history = try Self.epochs(from: draft.build())
-            let (new, end) = (history[0], try #require(history.last))
+            let new = history[0]
+            let end = try #require(history.last)
             let wrong = Partition.all.filter { partition in
                 let others = old.establishedOwners(of: partition).filter { $0 != node(number) }
                 let hasChanged = old.isJoint(partition) || old.isOwner(node(number), of: partition)
@@ -195,10 +196,12 @@ struct TopologyDraftTests {
     func council() {
         let zones = ["a", "a", "a", "a", "a", "a", "b", "c"]
         var members = zones.enumerated().map { member($0, zone: $1) }
-        (members[0].state, members[1].state) = (.joining, .leaving)
+        members[0].state = .joining
+        members[1].state = .leaving
         // A second member from zone a would leave no majority without that zone.
         #expect(initialTopology(members).council == [2, 6, 7].map(node))
-        (members[4].zone, members[5].zone) = ("b", "c")
+        members[4].zone = "b"
+        members[5].zone = "c"
         #expect(Set(initialTopology(members).council) == Set([2, 3, 4, 5, 6].map(node)))
         #expect(initialTopology(Array(members[..<4])).council == [2, 3, 1].map(node))
     }

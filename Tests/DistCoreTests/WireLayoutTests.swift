@@ -13,7 +13,10 @@ import Testing
         var computed: UInt8 { stored[0] }
 
         init(last: UInt16?, first: UInt8, computed: UInt8, table: [UInt16: Bool]) {
-            (self.last, self.first, stored, self.table) = (last, first, [computed], table)
+            self.last = last
+            self.first = first
+            stored = [computed]
+            self.table = table
         }
     }
 

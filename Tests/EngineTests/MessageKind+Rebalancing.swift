@@ -16,9 +16,15 @@ extension MessageKind {
 
     private static let report = {
         var report = RebalanceReport()
-        (report.flags, report.epoch, report.settingsVersion) = ([.isReceiving, .isVoter], 9, 2)
-        (report.dataBytes, report.capacityBytes, report.receivedBytes) = (5, 1 << 40, 7)
-        (report.savedBytes, report.maxUncompressedBytes, report.evictableBytes) = (3, 4, 2)
+        report.flags = [.isReceiving, .isVoter]
+        report.epoch = 9
+        report.settingsVersion = 2
+        report.dataBytes = 5
+        report.capacityBytes = 1 << 40
+        report.receivedBytes = 7
+        report.savedBytes = 3
+        report.maxUncompressedBytes = 4
+        report.evictableBytes = 2
         report.copied.insert(Partition(number: 0))
         report.caughtUp.insert(Partition(number: 1023))
         report.witnessed.insert(Partition(number: 64))
@@ -30,14 +36,16 @@ extension MessageKind {
     {
         var message = RecoveryPullMessage(
             partition: Partition(number: 7), cursor: 1, digest: .empty, horizon: .none)
-        (message.purpose, message.fingerprints) = (purpose, fingerprints)
+        message.purpose = purpose
+        message.fingerprints = fingerprints
         message.takesWitnesses = purpose == .copy
         return message.encoded()
     }
 
     private static let pageWithSkippedKeys = {
         var message = RecoveryPullReplyMessage(status: .page, next: 4, horizon: .none)
-        (message.isServingClients, message.skippedKeys) = (true, [1, .max])
+        message.isServingClients = true
+        message.skippedKeys = [1, .max]
         return message
     }()
 

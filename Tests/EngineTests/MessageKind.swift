@@ -43,7 +43,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     /// Fields of the same type differ here, so that a layout in the wrong order fails a round trip.
     private static let reports = {
-        let (node, time) = (NodeID(high: 1, low: 2), GrepvineTime(milliseconds: 9))
+        let node = NodeID(high: 1, low: 2)
+        let time = GrepvineTime(milliseconds: 9)
         let marker = ProgressMarker(boot: 3, sequence: 4)
         let report = MemberReport(
             settings: MemberSettings(eviction: .s3fifo, maxMemory: 9, maxValueSize: 7, replicas: 3),
@@ -429,7 +430,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 KeyspaceQueryResult().encoded(),
                 {
                     var page = KeyspaceQueryResult()
-                    (page.count, page.cursor) = (2, 3)
+                    page.count = 2
+                    page.cursor = 3
                     page.keys = [GrepvineKey("a"), record.key]
                     page.totals = [.text: .init(keys: 2, expiringKeys: 1, bytes: 9), .set: .init()]
                     return page.encoded()
@@ -471,7 +473,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(name: "readBatchReply", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()])
         {
             bytes in
-            var (reader, reencoded) = (BatchFrameReader(bytes), ByteWriter(capacity: bytes.count))
+            var reader = BatchFrameReader(bytes)
+            var reencoded = ByteWriter(capacity: bytes.count)
             while let (id, record) = reader.nextRecord() {
                 reencoded.write(id)
                 reencoded.write(raw: record.encoded())
@@ -479,7 +482,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             return reader.isAtEnd ? reencoded.bytes : nil
         },
         MessageKind(name: "readBatch", samples: [[9, 0, 0, 0, 0, 0, 0, 0, 2, 0, 65, 66]]) { bytes in
-            var (reader, reencoded) = (BatchFrameReader(bytes), ByteWriter(capacity: bytes.count))
+            var reader = BatchFrameReader(bytes)
+            var reencoded = ByteWriter(capacity: bytes.count)
             while let (id, key) = reader.nextKey() {
                 reencoded.write(id)
                 reencoded.write(uint16Prefixed: Array(key))

@@ -47,7 +47,8 @@ struct AdminCommandTests {
     @Test("MONITOR shows commands verbatim, except AUTH, until RESET")
     func monitor() {
         let test = TestNode()
-        let (watcher, other) = (TestRedisClient(test, id: 1), TestRedisClient(test, id: 2))
+        let watcher = TestRedisClient(test, id: 1)
+        let other = TestRedisClient(test, id: 2)
         #expect(watcher.call("MONITOR") == "+OK\r\n")
         let lines = other.lines {
             _ = other.call("SET", "k", "a \"b\"\n\u{1}")

@@ -135,7 +135,8 @@ struct ClientTrackingTests {
         "a tag that another client tracks is not announced", .long,
         arguments: ["CLIENT TRACKING ON BCAST", "PSUBSCRIBE __key*"])
     func tags(_ subscription: String) {
-        let (cluster, tag) = (ThreeNodeCluster(), TagKey.named("t"))
+        let cluster = ThreeNodeCluster()
+        let tag = TagKey.named("t")
         cluster.send("HELLO 3;" + subscription)
         _ = cluster.wait(.seconds(1))
         let requests: [Request] = [
@@ -143,7 +144,8 @@ struct ClientTrackingTests {
             .trackedGet(tag), .atomic(tag, AtomicCommand(.invalidateTag)),
         ]
         for (number, request) in requests.enumerated() {
-            let (test, id) = (cluster.nodes[2], RequestID(session: 5, number: UInt64(number)))
+            let test = cluster.nodes[2]
+            let id = RequestID(session: 5, number: UInt64(number))
             test.node.handle(.request(request, id, deadline: nil), at: test.now)
             #expect(cluster.wait(.milliseconds(200)) == "")
         }
@@ -195,7 +197,8 @@ struct ClientTrackingTests {
     @Test("REDIRECT sends the messages to a RESP2 subscriber, and reports its end")
     func redirect() {
         let cluster = ThreeNodeCluster()
-        let (test, target) = (cluster.nodes[0], TestRedisClient(cluster.nodes[0], id: 4))
+        let test = cluster.nodes[0]
+        let target = TestRedisClient(cluster.nodes[0], id: 4)
         _ = target.call("SUBSCRIBE", "__redis__:invalidate")
         cluster.send("HELLO 3; CLIENT TRACKING ON REDIRECT 4; GET k")
         cluster.runElsewhere("SET k 1")

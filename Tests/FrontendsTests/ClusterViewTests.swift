@@ -135,7 +135,8 @@ struct ClusterViewTests {
     func clientEndpoint() throws {
         var configuration = NodeConfiguration()
         #expect(ClientEndpoint(configuration).extra(process: "p") == Array("p".utf8))
-        (configuration.clientHost, configuration.clientRESPPort) = ("b.example", 6380)
+        configuration.clientHost = "b.example"
+        configuration.clientRESPPort = 6380
         let cluster = ClusterModeFixture(replicas: 1)
         let extra = ClientEndpoint(configuration).extra(process: "p")
         cluster.start(1, at: "10.0.0.2", respPort: 7002, bootEpoch: 8, extra: extra)
@@ -204,7 +205,8 @@ struct ClusterViewTests {
     @Test("a returning member is no master until it reports that it is in sync")
     func returning() throws {
         let cluster = ClusterModeFixture()
-        let (test, peer) = (cluster.test, ClusterModeFixture.ids[2])
+        let test = cluster.test
+        let peer = ClusterModeFixture.ids[2]
         cluster.stop(2)
         test.node.handle(.linkUp(peer), at: test.now)
         #expect(try cluster.slots().masters[7003] == nil)

@@ -158,7 +158,8 @@ struct RedisGlobTests {
 
     @Test("the length of a pattern is limited only from its first star")
     func lengthLimit() {
-        let (literal, star) = ([UInt8](repeating: 97, count: 1024), Array("*".utf8))
+        let literal = [UInt8](repeating: 97, count: 1024)
+        let star = Array("*".utf8)
         #expect(RedisGlob.lengthError(literal + star) == nil)
         #expect(RedisGlob.lengthError(star + literal) != nil)
     }

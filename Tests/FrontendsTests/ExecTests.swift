@@ -91,7 +91,8 @@ struct ExecTests {
         arguments: ["SET a 1;INCR b", "MSET a 1 b 1"])
     func sameValue(commands: String) {
         let node = TestNode()
-        let (watcher, writer) = (TestRedisClient(node), TestRedisClient(node))
+        let watcher = TestRedisClient(node)
+        let writer = TestRedisClient(node)
         _ = writer.complete(["SET", "a", "1"])
         _ = watcher.complete(["WATCH", "a"])
         for command in "MULTI;\(commands);EXEC".split(separator: ";") {
@@ -114,7 +115,8 @@ struct ExecTests {
         // The first block creates collections that are stored in chunks, and the second edits them.
         for numbers in [0..<560, 520..<760] {
             var commands = numbers.map { number in
-                let (key, score) = (number % 2 == 0 ? "a" : "c", name == "ZADD" ? "\(number)" : "")
+                let key = number % 2 == 0 ? "a" : "c"
+                let score = name == "ZADD" ? "\(number)" : ""
                 return "\(name) \(key) \(score) \(number)\(padding) \(suffix)"
             }
             commands += ["COPY a b REPLACE", "INCR a", read]

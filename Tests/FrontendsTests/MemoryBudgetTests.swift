@@ -147,7 +147,8 @@ struct MemoryBudgetTests {
 
     @Test("a payload for many receivers is counted once, until the last has it")
     func shared() {
-        let (bytes, payloads) = ([UInt8](repeating: 1, count: 5000), test.budget.shared)
+        let bytes = [UInt8](repeating: 1, count: 5000)
+        let payloads = test.budget.shared
         var receivers = (0..<60).map { _ in payloads.share(bytes) }
         #expect(payloads.size == 5000 && receivers.count == 60)
         receivers.removeLast(59)

@@ -52,7 +52,8 @@ struct PrefixListingTests {
             for name in names {
                 var record = Record(key: GrepvineKey(name), version: version, value: [1])
                 change(&record)
-                let (bytes, partition) = (record.encoded(), Partition(of: record.key))
+                let bytes = record.encoded()
+                let partition = Partition(of: record.key)
                 for test in cluster.nodes
                 where test.topology?.isOwner(test.node.id, of: partition) == true {
                     _ = test.node.withReplica { $0.merge(bytes, expected: nil, $1) }
@@ -94,7 +95,8 @@ struct PrefixListingTests {
         /// Runs a whole SCAN, which sends each call to the next node, and returns its pages.
         func scan(_ options: String, between: (Int) -> Void = { _ in }) throws -> [[String]] {
             let clients = cluster.nodes.map { TestRedisClient($0, id: 20) }
-            var (cursor, pages) = ("0", [[String]]())
+            var cursor = "0"
+            var pages = [[String]]()
             repeat {
                 let reply = call("SCAN \(cursor) \(options)", through: clients[pages.count % 3])
                 cursor = try #require(reply.first)
@@ -219,7 +221,8 @@ struct PrefixListingTests {
     func changes(kind: Int) throws {
         let fixture = try Fixture(replicas: 2)
         let cluster = fixture.cluster
-        var (cursor, keys) = ("0", [String]())
+        var cursor = "0"
+        var keys = [String]()
         for number in 0..<200 where number == 0 || cursor != "0" {
             if number == 3, kind == 0 {
                 cluster.isolated = [1]

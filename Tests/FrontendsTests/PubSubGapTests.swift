@@ -143,7 +143,8 @@ struct PubSubGapTests {
     @Test("a starting node keeps its messages until it has connected")
     func startingPublisher() {
         subscribe(to: "news")
-        let (test, peer) = (cluster.nodes[1], cluster.nodes[0].node.id)
+        let test = cluster.nodes[1]
+        let peer = cluster.nodes[0].node.id
         test.node.handle(.linkDown(peer), at: test.now)
         announcePeers(to: test, liveness: .alive) { _ in 1 }
         test.node.holdRequestsWhileConnecting()

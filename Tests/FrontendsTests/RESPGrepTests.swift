@@ -243,7 +243,9 @@ struct RESPGrepTests {
         for (key, text) in [("a", "x"), ("big", value), ("c", "x")] {
             #expect(client.call("SET", key, text) == "+OK\r\n")
         }
-        var (found, cursor, pages) = ([String](), "", 0)
+        var found = [String]()
+        var cursor = ""
+        var pages = 0
         repeat {
             let command = "GREP x" + (cursor.isEmpty ? "" : " CURSOR \(cursor)")
             let reply = try client.value(command)

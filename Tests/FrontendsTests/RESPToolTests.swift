@@ -194,7 +194,8 @@ struct RESPToolTests {
     @Test("CLIENT UNBLOCK unblocks a blocked client and returns 0 for any other")
     func unblock() {
         let test = TestNode()
-        let (waiting, other) = (TestRedisClient(test, id: 9), TestRedisClient(test, id: 10))
+        let waiting = TestRedisClient(test, id: 9)
+        let other = TestRedisClient(test, id: 10)
         #expect(other.call("CLIENT", "UNBLOCK", "9") == ":0\r\n")
         for (option, reply) in [("TIMEOUT", "*-1\r\n"), ("ERROR", "-UNBLOCKED client")] {
             #expect(waiting.call("BLPOP", "queue", "0") == "")

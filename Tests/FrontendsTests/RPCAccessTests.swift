@@ -119,7 +119,8 @@ struct RPCAccessTests {
     func beforeTopology() throws {
         let token = try SecureTestNode().token(Self.team)
         let test = TestNode {
-            ($0.seeds, $0.expectedNodes) = ([GrepvineAddress(host: "127.0.0.1", port: 1)], 3)
+            $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
+            $0.expectedNodes = 3
             $0.requiresAuthentication = true
         }
         for credentials in [
@@ -219,9 +220,8 @@ struct RPCAccessTests {
     @Test("the steps of get-or-compute need only the rights to their key")
     func computeCommands() throws {
         let node = try SecureTestNode()
-        let (client, reader) = (
-            try node.client(Self.team), try node.client(["+@all", "%R~team/*"])
-        )
+        let client = try node.client(Self.team)
+        let reader = try node.client(["+@all", "%R~team/*"])
         let steps: [ComputeCommand] = [
             .inspect, .placeholder, .fill(ifVersion: .zero, nil), .release(holder: 1, nil),
             .acquire(holder: 1, ttl: .seconds(1), replacing: nil),
@@ -238,10 +238,10 @@ struct RPCAccessTests {
     @Test("a tag needs the rights to a key with its name, which allow no other write")
     func tags() throws {
         let node = try SecureTestNode()
-        let (client, reader) = (
-            try node.client(Self.team), try node.client(["+@all", "%R~team/*"])
-        )
-        let (ours, theirs) = (TagKey.named("team/t"), TagKey.named("other/t"))
+        let client = try node.client(Self.team)
+        let reader = try node.client(["+@all", "%R~team/*"])
+        let ours = TagKey.named("team/t")
+        let theirs = TagKey.named("other/t")
         for command in [ComputeCommand.invalidateTag, .createTag].map({ AtomicCommand($0) }) {
             #expect(try client.failure(of: .atomic(ours, command)) == nil)
             #expect(try client.failure(of: .atomic(theirs, command)) == .permissionDenied)
@@ -278,7 +278,8 @@ struct RPCAccessTests {
     func directFrames() throws {
         let node = try SecureTestNode()
         let client = try node.client(Self.team)
-        let (ours, theirs) = (Array("team/a".utf8), Array("other/a".utf8))
+        let ours = Array("team/a".utf8)
+        let theirs = Array("other/a".utf8)
         let notOwner = ReadReplyMessage(nil).encoded()
         for wantsValue in [true, false] {
             let read = ReadMessage.encoded(wantsValue: wantsValue, key: theirs)

@@ -91,7 +91,8 @@ struct RedisDuringMovesTests {
     @Test("a peer that connects learns at once that keyspace events are wanted")
     func interest() {
         let cluster = ThreeNodeCluster()
-        let (test, peer) = (cluster.nodes[0], cluster.nodes[1].node.id)
+        let test = cluster.nodes[0]
+        let peer = cluster.nodes[1].node.id
         test.node.handle(.linkDown(peer), at: test.now)
         _ = cluster.client.call("SUBSCRIBE", "__keyevent@0__:set")
         test.node.handle(.linkUp(peer), at: test.now)

@@ -178,7 +178,8 @@ struct RedisPermissionTests {
 
     @Test("invalidations can be redirected only to a connection of the same user")
     func redirect() {
-        let (client, other) = (node.user("+@all"), node.connect(certificate: "u"))
+        let client = node.user("+@all")
+        let other = node.connect(certificate: "u")
         _ = other.run("PING")
         #expect(client.run("CLIENT TRACKING ON REDIRECT \(node.admin.session.id)").hasPrefix("-"))
         #expect(client.run("CLIENT TRACKING ON REDIRECT \(other.session.id)") == "+OK\r\n")

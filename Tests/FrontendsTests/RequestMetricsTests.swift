@@ -149,9 +149,8 @@ struct RequestMetricsTests {
 
     @Test("a reply that waits for an fsync is timed until it is released")
     func withheld() {
-        var (answered, metrics) = (
-            AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }, OperationMetrics()
-        )
+        var answered = AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }
+        var metrics = OperationMetrics()
         func at(_ nanoseconds: Int64) -> Instant { Instant(nanoseconds: nanoseconds) }
         answered.add(RPCOperation.set.rawValue, startedAt: at(10), count: 2)
         answered.record(in: &metrics, at: at(20), outputEnd: 100, durableEnd: 0)
@@ -181,9 +180,8 @@ struct RequestMetricsTests {
 
     @Test("RPC requests keep their own start times when their numbers collide")
     func collisions() {
-        var (timers, answered) = (
-            RPCRequestTimers(), AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }
-        )
+        var timers = RPCRequestTimers()
+        var answered = AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }
         var metrics = OperationMetrics()
         timers.start(.invalidations, 1, at: Instant(nanoseconds: 1))
         timers.start(.get, 257, at: Instant(nanoseconds: 10))
@@ -209,7 +207,8 @@ struct RequestMetricsTests {
     @Test("a batch of documents is timed until the runtime has finished its turn")
     func ingest() {
         let fixture = IngestFixture(TestNode())
-        let (test, start) = (fixture.nodes[0], fixture.nodes[0].now.instant)
+        let test = fixture.nodes[0]
+        let start = fixture.nodes[0].now.instant
         #expect(fixture.post("key=id", IngestFixture.lines(0..<3)).status == 200)
         test.node.metrics.ingest.recordFinishedBatches(at: start + .microseconds(70))
         let samples = test.samples

@@ -86,7 +86,8 @@ struct ScopedListingTests {
     func scan(owners: Int) throws {
         let alone = try Fixture(Self.own, owners: owners)
         let shared = try Fixture(Self.own + Self.others, owners: owners)
-        var (cursor, keys) = ("0", [String]())
+        var cursor = "0"
+        var keys = [String]()
         repeat {
             let reply = shared.call("SCAN \(cursor) COUNT 1")
             try #require(reply == alone.call("SCAN \(cursor) COUNT 1"))

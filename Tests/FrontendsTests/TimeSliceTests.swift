@@ -18,7 +18,8 @@ struct TimeSliceTests {
             ("BITFIELD k SET u8 #9000 1", "*1\r\n:0"), ("PUBLISH c m", ":0"),
         ])
     func waits(_ command: String, _ reply: String) {
-        let (slow, quick) = (TestRedisClient(test), TestRedisClient(test, id: 10))
+        let slow = TestRedisClient(test)
+        let quick = TestRedisClient(test, id: 10)
         test.node.context.slice.finish()
         #expect(slow.send(Array("\(command)\r\n".utf8)).isEmpty)
         #expect(quick.send(Array("SET n 1\r\nINCR n\r\n".utf8)) == "+OK\r\n:2\r\n")

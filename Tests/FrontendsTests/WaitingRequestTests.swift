@@ -60,7 +60,8 @@ struct WaitingRequestTests {
         "a read that repeats a small element many times waits",
         arguments: ["SRANDMEMBER s -400", "HMGET h" + String(repeating: " f", count: 400)])
     func repeats(_ command: String) {
-        let (client, element) = (Self.clientOfExhaustedNode(), String(repeating: "x", count: 1000))
+        let client = Self.clientOfExhaustedNode()
+        let element = String(repeating: "x", count: 1000)
         _ = client.complete(["SADD", "s", element])
         _ = client.complete(["HSET", "h", "f", element])
         #expect(client.send(Array("\(command)\r\n".utf8)).isEmpty)

@@ -54,7 +54,8 @@ enum CTarget: FuzzTarget {
     }
 
     private static func address(_ text: String) {
-        var (address, again) = (grepvine_address(), grepvine_address())
+        var address = grepvine_address()
+        var again = grepvine_address()
         guard grepvine_address_parse(text, 1, &address) == 0 else { return }
         var formatted = [CChar](repeating: 0, count: 64)
         precondition(

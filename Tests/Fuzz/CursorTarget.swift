@@ -14,7 +14,8 @@ enum CursorTarget: FuzzTarget {
         inputs += 1
         if inputs.isMultiple(of: 200) { forger = CursorForger() }
         let use = forger.uses[Int(input.options) % forger.uses.count]
-        let (edits, numbers) = (input[0], CursorForger.boundaries)
+        let edits = input[0]
+        let numbers = CursorForger.boundaries
         var contents = use.contents
         for index in stride(from: 1, to: edits.count, by: 2) {
             let offset = Int(edits[index - 1]) % contents.count

@@ -11,7 +11,8 @@ struct FuzzInput {
     init?(_ bytes: [UInt8]) {
         guard let first = bytes.first else { return nil }
         var parts: [[UInt8]] = []
-        var (start, index) = (1, 1)
+        var start = 1
+        var index = 1
         while index < bytes.count, parts.count < Self.maxParts - 1 {
             if bytes[index] == Self.separator[0], bytes[index...].starts(with: Self.separator) {
                 parts.append(Array(bytes[start..<index]))

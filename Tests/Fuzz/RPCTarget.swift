@@ -110,11 +110,15 @@ final class RPCTarget: FuzzTarget {
     static var seeds: [[UInt8]] {
         let key = GrepvineKey("a")
         var followed = ChangeQuery()
-        (followed.start, followed.grep) = (.existing, GrepQuery("a+"))
+        followed.start = .existing
+        followed.grep = GrepQuery("a+")
         var resumed = ChangeQuery()
-        (resumed.start, resumed.includesValues) = (.cursor("AAAA"), true)
+        resumed.start = .cursor("AAAA")
+        resumed.includesValues = true
         var projected = GrepQuery("")
-        (projected.fields, projected.timeField, projected.order) = (["a"], "t", .newestFirst)
+        projected.fields = ["a"]
+        projected.timeField = "t"
+        projected.order = .newestFirst
         let commands = ["HSET a f 1", "LPUSH b x"].map {
             ArgumentVector($0.words.map { Array($0.utf8) })
         }

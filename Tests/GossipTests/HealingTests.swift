@@ -74,9 +74,8 @@ struct HealingTests {
         var network = TestNetwork(seed: 5)
         for (index, range) in [(1, 3), (2, 4), (1, 2)].enumerated() {
             var metadata = TestNetwork.metadata
-            (metadata.minProtocolVersion, metadata.maxProtocolVersion) = (
-                UInt16(range.0), UInt16(range.1)
-            )
+            metadata.minProtocolVersion = UInt16(range.0)
+            metadata.maxProtocolVersion = UInt16(range.1)
             network.start(index, seeds: [0], metadata: metadata)
         }
         network.run(for: .seconds(5))

@@ -41,7 +41,8 @@ struct RestartTests {
             var effects: [GossipEffect] = []
             node.challenge(source, now: now)
             node.flush(into: &effects)
-            var (index, challenges) = (0, 0)
+            var index = 0
+            var challenges = 0
             while index < min(effects.count, 100) {
                 defer { index += 1 }
                 if case .rejected(let rejection) = effects[index] { Issue.record("\(rejection)") }

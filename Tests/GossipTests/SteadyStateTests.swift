@@ -24,7 +24,8 @@ struct SteadyStateTests {
             let own = network.nodes[index]?.member(TestNetwork.id(index))
             #expect(own?.incarnation == before[index]?.member(TestNetwork.id(index))?.incarnation)
             #expect(network.nodes[index]?.isDrained == true)
-            let (old, new) = (before[index]?.statistics, network.nodes[index]?.statistics)
+            let old = before[index]?.statistics
+            let new = network.nodes[index]?.statistics
             let pull = Int(GossipMessage.pull(nonce: 0, after: nil).kind)
             #expect(old?.sent.counts[pull] == new?.sent.counts[pull])
             #expect(new?.failedProbes == old?.failedProbes)

@@ -20,7 +20,8 @@ struct StreamTests {
             node.flush(into: &effects)
         }
         network.run(for: .milliseconds(100))
-        let (one, other) = (network.nodes[0]!, network.nodes[1]!)
+        let one = network.nodes[0]!
+        let other = network.nodes[1]!
         #expect(one.table.digest == other.table.digest)
         #expect(one.member(TestNetwork.id(300)) != nil)
         #expect(one.member(TestNetwork.id(10))?.incarnation == 3)

@@ -271,7 +271,8 @@ extension TestNetwork {
     }
 
     private mutating func deliver(_ delivery: Delivery) {
-        let (source, target) = (delivery.source, delivery.target)
+        let source = delivery.source
+        let target = delivery.target
         guard nodes[target] != nil, !blocked.contains(Link(source: source, target: target))
         else { return }
         guard !paused.contains(target) else {

@@ -16,7 +16,8 @@ struct Worker {
         configuration.port = UInt16(arguments[2]) ?? 0
         configuration.node.seeds = arguments[3...].compactMap { GrepvineAddress($0) }
         configuration.node.expectedNodes = 3
-        (configuration.respPort, configuration.httpPort) = (nil, nil)
+        configuration.respPort = nil
+        configuration.httpPort = nil
 
         try await withServer(configuration) { server in
             let client = try server.makeClient { $0.nearCache = GrepvineNearCacheConfiguration() }

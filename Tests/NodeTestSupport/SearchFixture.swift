@@ -21,7 +21,8 @@ final class SearchFixture {
         var configuration = StoreConfiguration(
             segmentSize: segmentSize, firstSegmentSize: 4096, seed: seed)
         if compresses {
-            (configuration.compression, configuration.minCompressionBytes) = (.always, 1)
+            configuration.compression = .always
+            configuration.minCompressionBytes = 1
         }
         store = RecordStore(configuration: configuration)
         self.blockSize = blockSize

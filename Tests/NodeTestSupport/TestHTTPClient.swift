@@ -17,7 +17,8 @@ final class TestHTTPClient {
     init(_ test: TestNode) { self.test = test }
 
     init(_ test: TestNode, origin: ConnectionOrigin) {
-        (self.test, session.origin) = (test, origin)
+        self.test = test
+        session.origin = origin
     }
 
     func revalidate() -> Bool { session.revalidate(node: test.node, output: &output) }

@@ -97,7 +97,10 @@ final class TestRPCClient {
 
 /// A node that requires authentication, with the keys `team/a` and `other/a`.
 final class SecureTestNode {
-    let test = TestNode { ($0.requiresAuthentication, $0.requiresNodeCertificates) = (true, true) }
+    let test = TestNode {
+        $0.requiresAuthentication = true
+        $0.requiresNodeCertificates = true
+    }
     let admin: TestRPCClient
 
     init() throws {
@@ -132,7 +135,8 @@ final class SecureTestNode {
     /// Returns a token of each kind that must be refused: wrong, expired and revoked.
     func invalidTokens() throws -> [String] {
         let rules = Role.admin.rules()
-        let (wrong, revoked) = (try token(rules).dropLast() + "x", try token(rules))
+        let wrong = try token(rules).dropLast() + "x"
+        let revoked = try token(rules)
         let expired = try token(rules, lifetime: .seconds(1))
         try change(.revokeToken(id: revoked))
         test.advance(.seconds(2))

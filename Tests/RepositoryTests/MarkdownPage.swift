@@ -26,7 +26,8 @@ struct MarkdownPage {
                 prose.append((index + 1, line))
             }
         }
-        (self.prose, self.fenced) = (prose, fenced)
+        self.prose = prose
+        self.fenced = fenced
         anchors = Set(prose.filter { $0.text.hasPrefix("#") }.map { Self.anchor($0.text) })
     }
 

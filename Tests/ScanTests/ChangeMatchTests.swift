@@ -58,11 +58,14 @@ struct ChangeMatchTests {
     private static func query(_ pattern: String, _ random: inout SeededGenerator) -> GrepQuery {
         func rarely() -> Bool { Int.random(in: 0..<6, using: &random) == 0 }
         var query = GrepQuery(pattern)
-        (query.options.ignoresCase, query.options.wholeWords) = (rarely(), rarely())
-        (query.options.inverted, query.options.endsLinesWithCRLF) = (rarely(), rarely())
+        query.options.ignoresCase = rarely()
+        query.options.wholeWords = rarely()
+        query.options.inverted = rarely()
+        query.options.endsLinesWithCRLF = rarely()
         query.output = GrepQuery.Output(number: .random(in: 0..<8, using: &random)) ?? .lines
         query.binary = .init(rawValue: .random(in: 0..<5, using: &random)) ?? .text
-        (query.contextBefore, query.contextAfter) = (rarely() ? 2 : 0, rarely() ? 1 : 0)
+        query.contextBefore = rarely() ? 2 : 0
+        query.contextAfter = rarely() ? 1 : 0
         query.limitPerDocument = rarely() ? 1 : nil
         if rarely() { query.keyPrefix = Array("b/".utf8) }
         if rarely() { query.filter.globs = ["!*1.txt"] }
@@ -85,7 +88,8 @@ struct ChangeMatchTests {
         var onlyPath = GrepQuery("")
         onlyPath.filter.jsonPath = #"$.level == "error""#
         var filtered = GrepQuery("")
-        (filtered.filter.required, filtered.filter.excluded) = (["error"], ["level"])
+        filtered.filter.required = ["error"]
+        filtered.filter.excluded = ["level"]
         var acrossChunks = GrepQuery("f59")
         acrossChunks.filter.required = ["f10", "f30", "level"]
         let queries =

@@ -105,7 +105,11 @@ struct CollectionSearchTests {
         }
         #expect(try counts("Zoë") { $0.options.inverted = true } == ["c \(count)", "x \(count)"])
         #expect(try counts("Zoë") { $0.output = .keysWithoutMatch } == ["x 0"])
-        #expect(try counts("") { ($0.target, $0.output) = (.unreadableValues, .keys) } == ["x 1"])
+        #expect(
+            try counts("") {
+                $0.target = .unreadableValues
+                $0.output = .keys
+            } == ["x 1"])
         #expect(try counts("c") { $0.target = .keys } == ["c 1"])
     }
 
@@ -126,13 +130,16 @@ struct CollectionSearchTests {
         var query = GrepQuery("admin")
         query.filter.required = ["alice"]
         #expect(try counts(query) == ["c 1", "x 0"])
-        (query.pattern, query.filter.required) = ("alice", ["admin"])
+        query.pattern = "alice"
+        query.filter.required = ["admin"]
         #expect(try counts(query) == ["c 1", "x 0"])
-        (query.filter.required, query.filter.excluded) = ([], ["admin"])
+        query.filter.required = []
+        query.filter.excluded = ["admin"]
         #expect(try counts(query, from: GrepPosition(key: "c", line: 1)) == ["d 1", "x 0"])
         query.filter.jsonPath = "$.*"
         #expect(try counts(query) == ["d 1", "x 0"])
-        (query.pattern, query.output) = ("absent", .keysWithoutMatch)
+        query.pattern = "absent"
+        query.output = .keysWithoutMatch
         #expect(try counts(query) == ["d 1", "x 0"])
     }
 
@@ -222,7 +229,8 @@ struct CollectionSearchTests {
             Self.store(errors, as: type, key: "all")
                 + Self.store(errors + [#"{"probe":"ERROR healthcheck"}"#], as: type, key: "some"))
         var queries = [GrepQuery("ERROR"), GrepQuery("ERROR"), GrepQuery("ERROR")]
-        (queries[0].filter.excluded, queries[1].filter.required) = (["healthcheck"], ["text"])
+        queries[0].filter.excluded = ["healthcheck"]
+        queries[1].filter.required = ["text"]
         queries[2].filter.jsonPath = type == "stream" ? "!$.f.probe" : "!$.probe"
         for var query in queries {
             #expect(try Self.lines(query, fixture).count == 2 * count)
@@ -237,7 +245,8 @@ struct CollectionSearchTests {
         let fixture = Self.fixture(
             Self.types.flatMap { Self.store(Self.filler(60), as: $0, key: $0) })
         var query = GrepQuery("")
-        (query.options.inverted, query.output) = (true, .keysWithoutMatch)
+        query.options.inverted = true
+        query.output = .keysWithoutMatch
         #expect(
             try Self.hits(query, fixture).map(\.key) == Self.types.sorted().map { GrepvineKey($0) })
     }

@@ -34,14 +34,16 @@ struct CompressedSearchTests {
         var queries = [GrepQuery](repeating: GrepQuery("needle"), count: 4)
         queries[0].contextBefore = 1
         queries[1].output = .lineCounts
-        (queries[2].output, queries[2].binary) = (.keys, .skip)
+        queries[2].output = .keys
+        queries[2].binary = .skip
         queries[3].output = .keysWithoutMatch
         return queries + [GrepQuery("Zoë"), GrepQuery.listingKeys()]
     }
 
     @Test("compression changes neither the hits nor the bytes that a budget counts")
     func sameResults() throws {
-        let (plain, packed) = (Self.fixture(compresses: false), Self.fixture(compresses: true))
+        let plain = Self.fixture(compresses: false)
+        let packed = Self.fixture(compresses: true)
         for key in Self.keys.dropLast() {
             let isCompressed = packed.stored.store.find(key)?.isCompressed
             #expect(isCompressed == true, "\(key)")

@@ -75,7 +75,8 @@ struct DecodingTests {
         ]
         for round in 0..<60 {
             var query = GrepQuery(patterns[round % 6])
-            (query.output, query.options.inverted) = (outputs[round % 5], round >= 30)
+            query.output = outputs[round % 5]
+            query.options.inverted = round >= 30
             query.contextAfter = Int.random(in: 0..<3, using: &random)
             query.limitPerDocument = Bool.random(using: &random) ? 2 : nil
             var found = try Self.hits(query, encoded)
@@ -226,7 +227,8 @@ struct DecodingTests {
         values.append(ValueEncoding.zstdOfGzip.encode(ValueEncoding.zstdOfGzip.encode(Self.letter)))
         let fixture = Self.fixture(values)
         var queries = Array(repeating: GrepQuery("absent"), count: 3)
-        (queries[1].options.inverted, queries[2].output) = (true, .keysWithoutMatch)
+        queries[1].options.inverted = true
+        queries[2].output = .keysWithoutMatch
         for query in queries {
             let hits = try Self.hits(query, fixture)
             #expect(hits.map(\.key) == fixture.documents.keys.sorted())
@@ -234,7 +236,8 @@ struct DecodingTests {
         }
         fixture.set("sound", ValueEncoding.zlib.encode(Self.letter))
         var listing = GrepQuery("")
-        (listing.target, listing.output) = (.unreadableValues, .keys)
+        listing.target = .unreadableValues
+        listing.output = .keys
         #expect(try Self.hits(listing, fixture).map(\.matchingLines) == values.map { _ in 1 })
         #expect(try Self.hit("Dear", in: values[1])?.encodings == [.gzip, .damaged])
     }
@@ -284,7 +287,8 @@ struct DecodingTests {
         query.target = .keys
         #expect(try Self.hits(query, fixture).map(\.key) == ["@db1/k101", "k101"])
         query.pattern = ""
-        (query.filter.required, query.filter.excluded) = (["k10"], ["101"])
+        query.filter.required = ["k10"]
+        query.filter.excluded = ["101"]
         #expect(try Self.hits(query, fixture).map(\.key) == ["k100"])
     }
 
@@ -298,7 +302,8 @@ struct DecodingTests {
         values.append(Array(ValueEncoding.gzip.encode("Zoë\n" + Self.letter).dropLast(10)))
         let fixture = Self.fixture(values)
         for var query in [GrepQuery("Dear"), GrepQuery(""), GrepQuery.listingKeys()] {
-            (query.filter.required, query.filter.excluded) = (["Zoë", "customer"], ["Müller"])
+            query.filter.required = ["Zoë", "customer"]
+            query.filter.excluded = ["Müller"]
             let hits = try Self.hits(query, fixture)
             #expect(hits.map(\.key) == ["k100", "k103", "k106", "k109"])
             #expect(hits.last?.matchingLines == 0, "an unreadable value is only reported")

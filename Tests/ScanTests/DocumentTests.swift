@@ -21,8 +21,10 @@ struct DocumentTests {
         var php: String { #"a:2:{s:2:"id";i:\#(id);s:4:"plan";s:\#(plan.utf8.count):"\#(plan)";}"# }
 
         var strings: [[UInt8]] {
-            let (text, size) = (Array(plan.utf8), UInt8(plan.utf8.count))
-            let (first, second) = (Array("id".utf8), Array("plan".utf8))
+            let text = Array(plan.utf8)
+            let size = UInt8(plan.utf8.count)
+            let first = Array("id".utf8)
+            let second = Array("plan".utf8)
             let parts: [[[UInt8]]] = [
                 [[0x82, 0xa2], first, [id, 0xa4], second, [0xa0 + size], text],
                 [
@@ -92,9 +94,8 @@ struct DocumentTests {
     }
 
     private static func condition(depth: Int, _ random: inout SeededGenerator) -> Condition {
-        let (id, plan) = (
-            UInt8.random(in: 1...13, using: &random), plans.randomElement(using: &random)!
-        )
+        let id = UInt8.random(in: 1...13, using: &random)
+        let plan = plans.randomElement(using: &random)!
         switch Int.random(in: 0..<(depth == 0 ? 5 : 9), using: &random) {
         case 0: return ("$.id == \(id)", { $0.id == id })
         case 1: return ("$.id > \(id)", { $0.id > id })
@@ -102,9 +103,8 @@ struct DocumentTests {
         case 3: return ("$.plan != '\(plan)'", { $0.plan != plan })
         case 4: return ("$.absent", { _ in false })
         case let kind:
-            let (a, b) = (
-                condition(depth: depth - 1, &random), condition(depth: depth - 1, &random)
-            )
+            let a = condition(depth: depth - 1, &random)
+            let b = condition(depth: depth - 1, &random)
             if kind < 7 { return ("(\(a.path) && \(b.path))", { a.holds($0) && b.holds($0) }) }
             return ("(\(a.path) || \(b.path))", { a.holds($0) || b.holds($0) })
         }
@@ -144,9 +144,8 @@ struct DocumentTests {
         let (fixture, keys) = Self.fixture()
         for _ in 0..<12 {
             let path = Self.condition(depth: 2, &random).path
-            let (yes, no) = try (
-                Self.keys(where: path, fixture), Self.keys(where: "!(\(path))", fixture)
-            )
+            let yes = try Self.keys(where: path, fixture)
+            let no = try Self.keys(where: "!(\(path))", fixture)
             #expect(
                 (yes.selected + no.selected).sorted() == keys.values.joined().sorted(), "\(path)")
             #expect(yes.untested == 3 * Self.otherValues.count && no.untested == yes.untested)
@@ -191,7 +190,8 @@ struct DocumentTests {
         let fixture = ChangeMatchFixture(segmentSize: 4 << 20)
         fixture.stored.set("k", Array(#"[\#(filler)"\#(body)"]"#.utf8))
         var query = GrepQuery("")
-        (query.filter.jsonPath, query.output) = ("$[-1][1].ok == true", .keys)
+        query.filter.jsonPath = "$[-1][1].ok == true"
+        query.output = .keys
         fixture.follow([query])
         #expect(fixture.run(fixture.task(["k"], for: 0..<1)).first?.hits.count == 1)
     }

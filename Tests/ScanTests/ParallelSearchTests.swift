@@ -90,9 +90,11 @@ struct ParallelSearchTests {
         var queries = [GrepQuery](repeating: GrepQuery("needle[0-9]"), count: 8)
         queries[1].output = .keysWithoutMatch
         queries[2].limit = 5
-        (queries[3].limit, queries[3].consistency) = (3, .quorum)
+        queries[3].limit = 3
+        queries[3].consistency = .quorum
         queries[4].order = .oldestFirst
-        (queries[5].order, queries[5].limit) = (.newestFirst, 40)
+        queries[5].order = .newestFirst
+        queries[5].limit = 40
         queries[6].grouping = .prefix
         queries[7].grouping = .match
         for index in queries.indices { queries[index].prepareForCounting() }
@@ -137,14 +139,16 @@ struct ParallelSearchTests {
                 #expect(last.work.documents == expected.last.work.documents, "query \(number)")
             }
         }
-        let (maxJobs, wanted) = (workers.maxJobs, compresses ? 1 : workers.count)
+        let maxJobs = workers.maxJobs
+        let wanted = compresses ? 1 : workers.count
         #expect(maxJobs >= wanted)
     }
 
     @Test("a search that is stopped while workers run ends without a gap in its hits")
     func stops() throws {
         let snapshot = Self.fixture(compresses: false).snapshot(withIndex: false)
-        let (query, workers) = (GrepQuery("needle"), ThreadWorkers())
+        let query = GrepQuery("needle")
+        let workers = ThreadWorkers()
         let all = try Self.run(query, snapshot).hits
         let (hits, last) = try Self.run(query, snapshot, on: workers) { workers.maxJobs > 0 }
         #expect(last.state == .timedOut)

@@ -62,7 +62,8 @@ struct ScanWorkTests {
         let (hits, work) = try SearchFixture.run(query, snapshot)
         #expect(hits == Array(expected.prefix(6)))
         #expect(work.documents < Self.count / (withIndex ? 10 : 3))
-        (query.limit, query.keyPrefix) = (nil, Array("tenant3:".utf8))
+        query.limit = nil
+        query.keyPrefix = Array("tenant3:".utf8)
         #expect(try SearchFixture.run(query, snapshot).work.documents == Self.count / 10)
     }
 
@@ -73,7 +74,9 @@ struct ScanWorkTests {
         for number in 10..<30 { _ = client.complete(["RPUSH", "list\(number)"] + elements) }
         let snapshot = client.test.node.store.snapshot()
         var query = GrepQuery("item")
-        (query.output, query.limit, query.maxBytes) = (.lineCounts, 1, 400_000)
+        query.output = .lineCounts
+        query.limit = 1
+        query.maxBytes = 400_000
         let (hits, last) = try SearchFixture.report(query, snapshot)
         #expect(hits.map(\.key) == ["list10", "list11"] && last.state == .complete)
         query.limit = 20
@@ -87,7 +90,8 @@ struct ScanWorkTests {
         let fixture = Self.fixture()
         var query = GrepQuery("paid")
         let expected = try fixture.expected(query)
-        (query.limit, query.consistency) = (3, .quorum)
+        query.limit = 3
+        query.consistency = .quorum
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all),

@@ -49,7 +49,8 @@ struct SearchIndexTests {
         if Int.random(in: 0..<5, using: &random) == 0 { query.limitPerDocument = 2 }
         if Int.random(in: 0..<5, using: &random) == 0 { query.keyPrefix = Array("foo/".utf8) }
         if Int.random(in: 0..<3, using: &random) == 0 {
-            (query.contextBefore, query.contextAfter) = (1, 2)
+            query.contextBefore = 1
+            query.contextAfter = 2
         }
         return query
     }
@@ -88,9 +89,8 @@ struct SearchIndexTests {
         _ fixture: SearchFixture, _ random: inout SeededGenerator
     ) throws -> UInt64 {
         var skipped: UInt64 = 0
-        let (indexed, plain) = (
-            fixture.snapshot(withIndex: true), fixture.snapshot(withIndex: false)
-        )
+        let indexed = fixture.snapshot(withIndex: true)
+        let plain = fixture.snapshot(withIndex: false)
         let queries = (0..<8).map { _ in Self.query(&random) }
         let expected = try queries.map { try fixture.expected($0) }
         // Later writes must not affect the snapshots.

@@ -73,7 +73,8 @@ struct SearchSchedulerTests {
     @Test("identical searches scan once, and each gets all hits in order at its own pace (G3)")
     func many() throws {
         var random = SeededGenerator(seed: 3)
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         let ids = Array(1...150 as ClosedRange<UInt64>)
         for id in ids { scheduler.submit(task(id), now: Self.now) }
         var open = ids
@@ -110,7 +111,9 @@ struct SearchSchedulerTests {
 
     @Test("batches grow for a fast reader, and shrink when it pauses")
     func batchSizes() {
-        var (scheduler, time, sizes) = (SearchScheduler(), Self.now, [Int]())
+        var scheduler = SearchScheduler()
+        var time = Self.now
+        var sizes = [Int]()
         scheduler.submit(task(1, batchSize: 16), now: time)
         for pause in [0, 0, 0, 0, 0, 1, 0] {
             time = time + .seconds(pause)
@@ -122,7 +125,8 @@ struct SearchSchedulerTests {
 
     @Test("a late search joins a scan from its beginning if nothing was written since (G3)")
     func late() throws {
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         scheduler.submit(task(1), now: Self.now)
         work(&scheduler, &outcome)
         #expect(outcome.last[1] == nil && !outcome.hits[1]!.isEmpty)
@@ -136,7 +140,8 @@ struct SearchSchedulerTests {
 
     @Test("a search submitted after a write sees that write")
     func fresh() throws {
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         scheduler.submit(task(1), now: Self.now)
         fixture.set("new1", Array("needle".utf8))
         // The scan has not started, so both searches see the new key.
@@ -153,7 +158,8 @@ struct SearchSchedulerTests {
 
     @Test("an identical search with a newer snapshot waits for the scan in progress")
     func queuedBehindOlderScan() throws {
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         var query = GrepQuery("no such text")
         query.output = .keys
         // The clock advances fast enough to end a time slice after each segment.
@@ -210,7 +216,8 @@ struct SearchSchedulerTests {
 
     @Test("a shared scan continues when its first search is cancelled or another one stalls")
     func cancellation() throws {
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         for id in [1, 2, 3] as [UInt64] { scheduler.submit(task(id), now: Self.now) }
         let cancelled = scheduler.cancel(1)
         let report = try #require(cancelled)
@@ -227,7 +234,8 @@ struct SearchSchedulerTests {
 
     @Test("searches with different queries or byte limits do not share a scan")
     func different() {
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         var insensitive = GrepQuery("needle")
         insensitive.options.ignoresCase = true
         scheduler.submit(task(1), now: Self.now)
@@ -242,7 +250,8 @@ struct SearchSchedulerTests {
 
     @Test("searches that share a scan time out independently")
     func deadlines() {
-        var (scheduler, outcome) = (SearchScheduler(), Outcome())
+        var scheduler = SearchScheduler()
+        var outcome = Outcome()
         scheduler.submit(task(1, timeout: .seconds(1)), now: Self.now)
         scheduler.submit(task(2, timeout: .seconds(9)), now: Self.now)
         work(&scheduler, &outcome, now: Self.now + .seconds(2))

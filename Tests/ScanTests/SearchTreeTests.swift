@@ -84,9 +84,8 @@ struct SearchTreeTests {
             return query
         }
         #expect(queries.count >= 200)
-        let (indexed, plain) = (
-            fixture.snapshot(withIndex: true), fixture.snapshot(withIndex: false)
-        )
+        let indexed = fixture.snapshot(withIndex: true)
+        let plain = fixture.snapshot(withIndex: false)
         var narrowed = 0
         for (number, query) in queries.enumerated() {
             var query = query

@@ -13,7 +13,8 @@ struct SweepTests {
     private static let count = 6000
     /// The number of documents from one group of matches to the next.
     private static let spacing = 300
-    private static let (needle, escaped) = ("size 12345678", #"size 1234\u0035678"#)
+    private static let needle = "size 12345678"
+    private static let escaped = #"size 1234\u0035678"#
 
     private static func key(_ number: Int) -> GrepvineKey { GrepvineKey("k\(10_000 + number)") }
 

@@ -10,7 +10,8 @@ struct ScriptLimitTests {
     private let client = TestRedisClient(
         TestNode {
             $0.timeouts.script = .milliseconds(10)
-            ($0.limits.maxClientMemory, $0.limits.maxValueSize) = (4 << 20, 1 << 20)
+            $0.limits.maxClientMemory = 4 << 20
+            $0.limits.maxValueSize = 1 << 20
         })
 
     @Test(

@@ -273,7 +273,9 @@ struct ScriptTests {
             let pairs = (start..<start + 500).flatMap { ["job:\($0)", "x"] }
             _ = client.complete(["MSET"] + pairs)
         }
-        var (cursor, found, calls) = ("0", Set<String>(), 0)
+        var cursor = "0"
+        var found = Set<String>()
+        var calls = 0
         repeat {
             let scan = "return redis.call('scan', ARGV[1], 'COUNT', 10)"
             let lines = client.complete(["EVAL", scan, "0", cursor]).split(separator: "\r\n")

@@ -18,7 +18,8 @@ struct EscapeTests {
     func agreesWithSpellings(_ pattern: String) throws {
         var query = GrepQuery(pattern)
         query.output = .keys
-        var (matcher, random) = (try LineMatcher(query), SeededGenerator(seed: 83))
+        var matcher = try LineMatcher(query)
+        var random = SeededGenerator(seed: 83)
         var reference = BacktrackingMatcher(try GlushkovNFA(PatternParser.syntax(of: query)))
         for _ in 0..<1500 {
             let count = Int.random(in: 1...14, using: &random)
@@ -27,7 +28,8 @@ struct EscapeTests {
                 var spellings = [line]
                 JSONEscapes.forEachSpelling(of: text) { spellings.append(Array($0)) }
                 let expected = spellings.contains { !reference.spans(in: $0).isEmpty }
-                let (screen, forms) = (matcher.screen, ValueForms(of: text))
+                let screen = matcher.screen
+                let forms = ValueForms(of: text)
                 let name = String(decoding: line, as: UTF8.self)
                 #expect(matcher.matchesAnySpelling(of: text) == expected, "\(name)")
                 guard expected, forms != .encoded else { return }

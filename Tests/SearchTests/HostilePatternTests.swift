@@ -207,7 +207,8 @@ extension MatchSpanFinder {
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
         _ poller: inout CancellationPoller
     ) -> [Range<Int>] {
-        var (packed, ranges) = (PackedMatches(), [Range<Int>]())
+        var packed = PackedMatches()
+        var ranges = [Range<Int>]()
         find(&packed, in: bytes, start..<end, origin: start, &poller)
         packed.forEachRange { ranges.append($0) }
         return ranges

@@ -91,10 +91,12 @@ struct JSONFilterTests {
         let trees = documents.map(JSONTree.init)
         var sample = ByteSample()
         for document in documents { document.withUnsafeBytes { sample.add($0) } }
-        var (accepted, withStrings) = (0, 0)
+        var accepted = 0
+        var withStrings = 0
         for round in 0..<200 {
             let parts = (0...round % 3 / 2).map { _ in generator.path() }
-            let (isOr, isNegated) = (round % 4 < 2, round % 7 == 0)
+            let isOr = round % 4 < 2
+            let isNegated = round % 7 == 0
             let inner = parts.joined(separator: isOr ? "||" : "&&")
             let text = isNegated ? "!(\(inner))" : inner
             var filter = try JSONFilter(text)
@@ -134,7 +136,8 @@ struct JSONFilterTests {
             let query = try JSONQuery(path)
             var extractor = try JSONExtractor(path)
             for document in documents {
-                var (fast, general) = ([[UInt8]: Int](), [[UInt8]: Int]())
+                var fast = [[UInt8]: Int]()
+                var general = [[UInt8]: Int]()
                 document.withUnsafeBytes { bytes in
                     let outcome = extractor.forEachValue(in: bytes, .json) {
                         fast[Array($0), default: 0] += 1

@@ -45,7 +45,8 @@ struct LiteralListTests {
     func addresses() throws {
         let query = GrepQuery(
             (0..<10_000).map { "u\(2 * $0)@example\\.org" }.joined(separator: "|"))
-        var (matcher, set) = (try LineMatcher(query), PatternSet())
+        var matcher = try LineMatcher(query)
+        var set = PatternSet()
         let member = try set.insert(query)
         _ = try TrigramPlan(query)
         for number in stride(from: 0, to: 20_000, by: 97) {

@@ -97,7 +97,8 @@ struct PrefilterTests {
         arguments: [1, 2, 3, 7, 8, 9, 17, 40, 64])
     func alternatives(count: Int) throws {
         var random = SeededGenerator(seed: UInt64(count))
-        var (literals, text) = ([[ByteSet]](), [UInt8]())
+        var literals = [[ByteSet]]()
+        var text = [UInt8]()
         for index in 0..<count {
             let length = index == 1 ? Prefilter.maxLength : Int.random(in: 1...9, using: &random)
             let bytes = (0..<length).map { _ in UInt8.random(in: 48...255, using: &random) }
@@ -218,7 +219,8 @@ struct PrefilterTests {
         for first in edges {
             var matcher = try LineMatcher(GrepQuery(pattern))
             let hasPrefilter = matcher.prefilter != nil
-            var (text, expected) = ([UInt8](), [FoundLine]())
+            var text = [UInt8]()
+            var expected = [FoundLine]()
             for (index, second) in edges.enumerated() {
                 let parts: [[UInt8]] = [first, word, second, word, first]
                 let line = Array(parts.joined())

@@ -15,8 +15,11 @@ struct DiskWriterTests {
 
     private func makeServer(_ policy: NodeSyncPolicy) throws -> GrepvineServer {
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
-        (configuration.dataDirectory, configuration.fsync) = (directory, policy)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
+        configuration.dataDirectory = directory
+        configuration.fsync = policy
         return try GrepvineServer(
             configuration.completed(), log: LogWriter(node: "test", descriptor: -1))
     }

@@ -9,7 +9,9 @@ import Testing
 struct EmbeddingTests {
     private static var configuration: GrepvineServerConfiguration {
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         configuration.node.name = "n"
         configuration.hooks.logger = GrepvineLogger { _ in }
         return configuration
@@ -44,7 +46,13 @@ struct EmbeddingTests {
             ("node.limits.maxMemory is 1024", { $0.node.limits.maxMemory = 1024 }),
             ("maxConcurrentSearches is 0", { $0.node.limits.maxConcurrentSearches = 0 }),
             ("node.timeouts.retry", { $0.node.timeouts.retry = .zero }),
-            ("port and httpPort", { ($0.port, $0.httpPort) = (9, 9) }),
+            (
+                "port and httpPort",
+                {
+                    $0.port = 9
+                    $0.httpPort = 9
+                }
+            ),
             ("advertisedHost is \"a:1\"", { $0.advertisedHost = "a:1" }),
             ("advertisedHost 0.0.0.0", { $0.advertisedHost = "0.0.0.0" }),
             ("allowsInsecure", { $0.listenHost = "0.0.0.0" }),
@@ -117,8 +125,10 @@ struct EmbeddingTests {
         configuration.hooks.metrics = recorder
         try await withServer(configuration) { server in
             let client = try server.makeClient {
-                ($0.timeout, $0.connectTimeout) = (.seconds(120), .seconds(120))
-                ($0.ownerTimeout, $0.hedgesReads) = (.seconds(120), false)
+                $0.timeout = .seconds(120)
+                $0.connectTimeout = .seconds(120)
+                $0.ownerTimeout = .seconds(120)
+                $0.hedgesReads = false
             }
             try await client.strings.set("k", "v")
             for key in ["k", "k", "absent"] { _ = try await client.strings.get(key) }

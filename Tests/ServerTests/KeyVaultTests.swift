@@ -62,10 +62,8 @@ struct KeyVaultTests {
                 cipher: AuthenticatedCipher(key), nonce: KeyringEnvelope.randomNonce())
             _ = vault.perform(.decryptOffer(envelope, from: NodeID(high: 1, low: 1), request: 1))
         }
-        let (old, new) = (
-            EncryptedGossipNode.content([10], primary: 10),
-            EncryptedGossipNode.content([29], primary: 29)
-        )
+        let old = EncryptedGossipNode.content([10], primary: 10)
+        let new = EncryptedGossipNode.content([29], primary: 29)
         _ = vault.perform(.install(old.ring))
         #expect(vault.ring == EncryptedGossipNode.content([1], primary: 1).ring)
         _ = vault.perform(.install(new.ring))

@@ -88,7 +88,9 @@ struct LogLineFormatterTests {
         close(ends[0])
         defer { close(ends[1]) }
         // A blocked signal stays pending even if another test has made the process ignore it.
-        var (blocked, previous, pending) = (sigset_t(), sigset_t(), sigset_t())
+        var blocked = sigset_t()
+        var previous = sigset_t()
+        var pending = sigset_t()
         sigaddset(&blocked, SIGPIPE)
         pthread_sigmask(SIG_BLOCK, &blocked, &previous)
         defer { pthread_sigmask(SIG_SETMASK, &previous, nil) }

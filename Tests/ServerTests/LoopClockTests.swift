@@ -10,14 +10,17 @@ struct LoopClockTests {
     @Test("input that arrives during a long iteration is not from the node's future (V3)")
     func longIteration() throws {
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, nil)
+        configuration.port = 0
+        configuration.respPort = 0
+        configuration.httpPort = nil
         configuration.hooks.logger = GrepvineLogger { _ in }
         let server = try GrepvineServer(configuration)
         defer { server.close() }
         let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         defer { close(client) }
         var address = sockaddr_in()
-        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), server.respPort.bigEndian)
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = server.respPort.bigEndian
         address.sin_addr.s_addr = inet_addr("127.0.0.1")
         var generic = unsafeBitCast(address, to: sockaddr.self)
         try #require(connect(client, &generic, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0)

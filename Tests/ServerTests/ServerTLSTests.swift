@@ -56,7 +56,9 @@ final class ServerTLSTests {
         -> GrepvineServer
     {
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, 0)
+        configuration.port = 0
+        configuration.respPort = 0
+        configuration.httpPort = 0
         configuration.node.name = "n\(running.count)"
         configuration.tls = .node(directory: directory.path)
         change(&configuration)
@@ -110,7 +112,8 @@ final class ServerTLSTests {
                 $0.tlsMode = mode
                 if mode == nil { $0.tls = nil }
                 $0.node.seeds = running.first.map { [$0.server.address] } ?? placeholder
-                ($0.node.expectedNodes, $0.node.replicas) = (2, 2)
+                $0.node.expectedNodes = 2
+                $0.node.replicas = 2
                 $0.node.writeConsistency = .all
                 $0.node.use(gossipPreset: "local")
             }
@@ -165,11 +168,17 @@ final class ServerTLSTests {
     @Test("beyond loopback a node needs TLS, authentication and encrypted gossip")
     func safeByDefault() throws {
         var secure = GrepvineServerConfiguration()
-        (secure.listenHost, secure.advertisedHost) = ("0.0.0.0", "127.0.0.1")
-        (secure.tls, secure.gossipKeys) = (.node(directory: directory.path), [.random()])
+        secure.listenHost = "0.0.0.0"
+        secure.advertisedHost = "127.0.0.1"
+        secure.tls = .node(directory: directory.path)
+        secure.gossipKeys = [.random()]
         #expect(try secure.loadCertificates() != nil)
         let weakenings: [(inout GrepvineServerConfiguration) -> Void] = [
-            { $0.tls = nil }, { ($0.tlsMode, $0.requiresAuthentication) = (.prefer, true) },
+            { $0.tls = nil },
+            {
+                $0.tlsMode = .prefer
+                $0.requiresAuthentication = true
+            },
             { $0.requiresAuthentication = false }, { $0.gossipKeys = [] },
             { $0.gossipEncryption = .prefer },
         ]
@@ -188,7 +197,10 @@ final class ServerTLSTests {
         let mistakes: [(inout GrepvineServerConfiguration) -> Void] = [
             { $0.tls = .node(directory: "/nonexistent") }, { $0.tls = self.admin },
             { $0.tlsNodeName = "member" }, { $0.advertisedHost = "elsewhere" },
-            { ($0.tls, $0.tlsMode) = (nil, .require) },
+            {
+                $0.tls = nil
+                $0.tlsMode = .require
+            },
         ]
         for mistake in mistakes {
             #expect(throws: (any Error).self) {

@@ -21,10 +21,13 @@ struct SpanSinkTests {
     func delivery() async throws {
         let sink = Sink()
         var configuration = GrepvineServerConfiguration()
-        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
         configuration.node.name = "n"
         configuration.hooks.logger = GrepvineLogger { _ in }
-        (configuration.spanSink, configuration.node.tracing.sampleRatio) = (sink, 1)
+        configuration.spanSink = sink
+        configuration.node.tracing.sampleRatio = 1
         let before = SystemClock.wall().milliseconds
         try await withServer(configuration) { server in
             let client = try server.makeClient()

@@ -42,7 +42,8 @@ struct StateFileTests {
             ballot: GrepvineVersion(clock: HybridTimestamp(rawValue: 3), origin: 1),
             topology: TopologyDraft(try Self.planned()).build())
         var state = Self.state
-        (state.topology, state.isTopologyVerified) = (try Self.planned(), isVerified)
+        state.topology = try Self.planned()
+        state.isTopologyVerified = isVerified
         for votes in [nil, RegisterVotes(), promised, accepted] {
             state.votes = votes
             let bytes = StateFile.encode(state)

@@ -84,7 +84,8 @@ struct BlockedClientTests {
     func laterScore() throws {
         let cluster = DistantCluster("abc")
         let key = try cluster.tag { $0[0] == 0 }
-        let (producer, worker) = (try cluster.connect(to: 0), try cluster.connect(to: 1))
+        let producer = try cluster.connect(to: 0)
+        let worker = try cluster.connect(to: 1)
         producer.call("ZADD \(key) 1 job")
         worker.send(["BZPOPMIN \(key) 0"])
         cluster.advance(.milliseconds(60))
@@ -97,7 +98,8 @@ struct BlockedClientTests {
     @Test("a full cluster serves pops and takes elements back, but delivers to no group", .long)
     func fullMemory() throws {
         let cluster = DistantCluster("abc", maxMemory: 16 << 20)
-        let (client, value) = (try cluster.connect(to: 0), String(repeating: "v", count: 2000))
+        let client = try cluster.connect(to: 0)
+        let value = String(repeating: "v", count: 2000)
         client.call(["XGROUP CREATE s g 0 MKSTREAM", "XADD s * f v"])
         client.call((0..<3).map { "RPUSH q \($0)\(value)" })
         var random = SeededGenerator(seed: 1)
@@ -109,7 +111,8 @@ struct BlockedClientTests {
                     let bytes = (0..<size).map { _ in UInt8.random(in: 33...125, using: &random) }
                     return "SET k\(number) " + String(decoding: bytes, as: UTF8.self)
                 }
-                (replies, count) = (client.call(commands), count + 100)
+                replies = client.call(commands)
+                count += 100
             }
         }
         #expect(client.call("RPUSH other \(value)").hasPrefix("-OOM"))
@@ -150,7 +153,8 @@ struct BlockedClientTests {
     func sameRound() throws {
         let cluster = DistantCluster("abc")
         let key = try cluster.tag { $0[0] == 2 }
-        let (worker, producer) = (try cluster.connect(to: 0), try cluster.connect(to: 0))
+        let worker = try cluster.connect(to: 0)
+        let producer = try cluster.connect(to: 0)
         producer.send(["DEL \(key)"])
         cluster.advance(.milliseconds(10))
         worker.send(["BRPOP \(key) 0"])

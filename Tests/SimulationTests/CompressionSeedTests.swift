@@ -11,7 +11,8 @@ import Testing
 struct CompressionSeedTests {
     /// Runs suitable seeds until compressed values have met each of the events.
     private func expect(_ events: [String], where isSuitable: (SimulationPlan) -> Bool) {
-        var (missing, runs) = (events, 0)
+        var missing = events
+        var runs = 0
         for seed in 1...10_000 as ClosedRange<UInt64> where !missing.isEmpty && runs < 8 {
             let plan = SimulationPlan(seed: seed)
             guard plan.hasCompression, plan.nodes <= 3, isSuitable(plan) else { continue }
@@ -41,13 +42,15 @@ struct CompressionSeedTests {
         "a power failure after a dictionary is retired loses values only with a planted bug (D1)",
         arguments: [false, true])
     func powerFailure(hasBug: Bool) {
-        var (plan, options) = (SimulationPlan.scripted(nodes: 1), SimulationOptions())
+        var plan = SimulationPlan.scripted(nodes: 1)
+        var options = SimulationOptions()
         plan.compressionModes = [.always]
         plan.coldKeys = 150
         if hasBug { options.plantedBug = .unsyncedDictionaries }
         let simulator = Simulator(plan, options: options)
         let machine = simulator.machines[0]
-        (machine.hasDisk, machine.wal) = (true, SimulatedDisk(isSynced: true))
+        machine.hasDisk = true
+        machine.wal = SimulatedDisk(isSynced: true)
         simulator.start(0)
         simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }
         simulator.beginClients()

@@ -362,7 +362,8 @@ extension Simulator {
         _ level: GrepvineConsistency = .quorum,
         at index: Int = 0
     ) -> Bool {
-        let (before, end) = (checker.succeeded, now + 10 * Self.second)
+        let before = checker.succeeded
+        let end = now + 10 * Self.second
         call(.init(kind, key, level, usesMinVersion: false), of: 0, at: machines[index])
         while now < end, calls.last?.isOver == false { run(until: now + Self.second / 100) }
         return checker.succeeded > before
@@ -373,7 +374,8 @@ extension Simulator {
     }
 
     fileprivate func read(at index: Int) -> String {
-        (isFinalPhase, finalEntries) = (true, [:])
+        isFinalPhase = true
+        finalEntries = [:]
         defer { isFinalPhase = false }
         complete(.get, at: index)
         guard let entry = finalEntries["k"] else { return "error" }

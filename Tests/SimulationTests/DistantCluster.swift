@@ -18,7 +18,8 @@ struct DistantCluster {
         private var sent = 0
 
         fileprivate init(_ session: SimulatedRedisSession, _ simulator: Simulator) {
-            (self.session, self.simulator) = (session, simulator)
+            self.session = session
+            self.simulator = simulator
         }
 
         /// Sends commands in one segment. A tilde stands for a space within a word.
@@ -38,7 +39,10 @@ struct DistantCluster {
             while !rest.isEmpty { received.append(Self.takeReply(from: &rest)) }
             session.output.removeAll()
             guard received.count >= sent else { return nil }
-            defer { (received, sent) = ([], 0) }
+            defer {
+                received = []
+                sent = 0
+            }
             return received
         }
 
@@ -150,7 +154,8 @@ struct DistantCluster {
     func cost(of commands: [String], on client: Client)
         -> (roundTrips: Double, bytes: Int, replies: [String])
     {
-        let (start, bytes) = (simulator.now, requestBytes)
+        let start = simulator.now
+        let bytes = requestBytes
         let replies = client.call(commands)
         let time = Duration.nanoseconds(simulator.now - start)
         advance(Self.roundTrip * 2)
@@ -163,7 +168,8 @@ struct DistantCluster {
         _ commands: (_ client: Int, _ turn: Int) -> [String]
     ) -> [String] {
         let end = simulator.now + time.wholeNanoseconds
-        var (replies, turns) = ([String](), clients.map { _ in 0 })
+        var replies = [String]()
+        var turns = clients.map { _ in 0 }
         for (number, client) in clients.enumerated() { client.send(commands(number, 0)) }
         while simulator.now < end {
             advance(.milliseconds(2))

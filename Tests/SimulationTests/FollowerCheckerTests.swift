@@ -28,8 +28,10 @@ struct FollowerCheckerTests {
     private static func compare(
         _ change: GrepvineChange?, with final: FinalKeyState, isGrep: Bool = false
     ) -> FollowerCopy.Verdict {
-        var (copy, query) = (FollowerCopy(), ChangeQuery())
-        (query.includesValues, query.includesExpiries) = (true, true)
+        var copy = FollowerCopy()
+        var query = ChangeQuery()
+        query.includesValues = true
+        query.includesExpiries = true
         if isGrep { query.grep = GrepQuery("v") }
         if let change { _ = copy.apply(change, stream: 1) }
         return copy.compare("k", with: final, for: query)

@@ -39,8 +39,10 @@ struct FollowerScenarioTests {
     }
 
     private static func addFollowers(to simulator: Simulator) {
-        var (feed, grep) = (ChangeQuery(), ChangeQuery())
-        (feed.includesValues, grep.grep) = (true, GrepQuery("needle"))
+        var feed = ChangeQuery()
+        var grep = ChangeQuery()
+        feed.includesValues = true
+        grep.grep = GrepQuery("needle")
         for (number, query) in [feed, grep].enumerated() {
             let follower = SimulatedFollower(
                 number: number, query: query, maxThinkTime: 5 * millisecond,

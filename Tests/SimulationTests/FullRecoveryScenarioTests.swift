@@ -69,9 +69,9 @@ struct FullRecoveryScenarioTests {
         var options = SimulationOptions()
         options.plantedBug = bug
         let simulator = Simulator(.scripted(nodes: 4, spares: 1), options: options)
-        let (small, lost, spare) = (
-            simulator.machines[0], simulator.machines[3], simulator.machines[4]
-        )
+        let small = simulator.machines[0]
+        let lost = simulator.machines[3]
+        let spare = simulator.machines[4]
         func advance(seconds: Int64) {
             simulator.run(until: simulator.now + seconds * Simulator.second)
         }
@@ -96,7 +96,8 @@ struct FullRecoveryScenarioTests {
         let obstacles = small.process?.node.rebalanceObstacles ?? []
         #expect(obstacles.contains { $0.hasPrefix("n0 is out of memory") })
 
-        (spare.isInService, spare.configuration.expectedNodes) = (true, nil)
+        spare.isInService = true
+        spare.configuration.expectedNodes = nil
         simulator.start(spare.index)
         advance(seconds: 20)
         let end = try #require(simulator.topologies.latest)

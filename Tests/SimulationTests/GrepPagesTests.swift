@@ -20,7 +20,10 @@ struct GrepPagesTests {
         var query = GrepQuery(
             ["needle", "hay|stack", "n", "[0-9]$", "barn 1"].randomElement(using: &random)!)
         query.output = [.lines, .lines, .lineCounts, .keys].randomElement(using: &random)!
-        if Bool.random(using: &random) { (query.contextBefore, query.contextAfter) = (1, 2) }
+        if Bool.random(using: &random) {
+            query.contextBefore = 1
+            query.contextAfter = 2
+        }
         if Int.random(in: 0..<4, using: &random) == 0 { query.limitPerDocument = 3 }
         query.options.inverted = Int.random(in: 0..<4, using: &random) == 0
         return query

@@ -70,7 +70,8 @@ struct JobScenarioTests {
         arguments: seeds)
     func compaction(seed: UInt64) throws {
         let scenario = try JobScenario(seed: seed)
-        let (simulator, staysDown) = (scenario.simulator, seed == Self.seeds[0])
+        let simulator = scenario.simulator
+        let staysDown = seed == Self.seeds[0]
         let keys = (0..<100).map { GrepvineKey("doc\($0)") }
         try scenario.write(keys[...], "needle")
         try scenario.write(keys[...], "hay")

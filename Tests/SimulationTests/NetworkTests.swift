@@ -45,7 +45,9 @@ struct NetworkTests {
         var lossy = network { $0.loss = 0.25 }
         var twice = network { $0.duplication = 0.25 }
         var mixed = network { $0.reordering = 0.25 }
-        var (arrived, copies, overtaking) = (0, 0, 0)
+        var arrived = 0
+        var copies = 0
+        var overtaking = 0
         for _ in 0..<Self.tries {
             arrived += lossy.copies(from: 0, to: 1).count
             copies += twice.copies(from: 0, to: 1).count

@@ -14,7 +14,8 @@ struct PowerFailureScenarioTests {
         let simulator = Simulator(.scripted(nodes: nodes), options: options)
         simulator.random = SeededGenerator(seed: seed)
         for machine in simulator.machines {
-            (machine.hasDisk, machine.wal) = (true, SimulatedDisk(isSynced: false))
+            machine.hasDisk = true
+            machine.wal = SimulatedDisk(isSynced: false)
             machine.configuration.timeouts.operation = .milliseconds(800)
             simulator.start(machine.index)
         }

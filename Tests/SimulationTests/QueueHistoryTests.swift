@@ -20,7 +20,8 @@ struct QueueHistoryTests {
     @Test("a duplicated, rejected or never enqueued job is a violation")
     func invalidHistories() {
         var history = QueueChecker()
-        let (first, second) = (history.beginEnqueue(), history.beginEnqueue())
+        let first = history.beginEnqueue()
+        let second = history.beginEnqueue()
         history.endEnqueue(first, wasApplied: true)
         history.endEnqueue(second, wasApplied: false)
         history.endDequeue(history.beginDequeue(1), found: [first])

@@ -14,7 +14,8 @@ struct QuorumGrepCheckerTests {
         ])
     func exchanges(_ values: [String], mayFind: Bool, mustFind: Bool) {
         let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 5), origin: 1)
-        let (time, query) = (GrepvineTime(milliseconds: 1000), GrepQuery("red"))
+        let time = GrepvineTime(milliseconds: 1000)
+        let query = GrepQuery("red")
         var checker = QuorumGrepChecker()
         for (call, value) in values.enumerated() {
             checker.invoke(.init(.exchange(Array(value.utf8)), "k", .quorum), call)

@@ -16,7 +16,8 @@ struct RemovalScenarioTests {
         let scenario = try KeyScenario(.scripted(nodes: 4)) { _, configuration in
             if removes { configuration.rebalance.autoRemoveAfter = .after(.seconds(1)) }
         }
-        let (lost, observer) = (scenario.simulator.machines[scenario.owners[0]], scenario.nonOwner)
+        let lost = scenario.simulator.machines[scenario.owners[0]]
+        let observer = scenario.nonOwner
         let before = try #require(scenario.node(observer) { $0.topology })
         scenario.lose(lost.index)
         let liveness = scenario.node(observer) { $0.context.gossip.member(lost.id)?.liveness }
@@ -40,7 +41,8 @@ struct RemovalScenarioTests {
                 } == true
             }
         }
-        let (old, survivors) = (version(), Array(scenario.owners.dropFirst()))
+        let old = version()
+        let survivors = Array(scenario.owners.dropFirst())
         #expect(denials(of: old, by: survivors) == 2)
         scenario.remove(scenario.owners[0])
         scenario.simulator.wait(until: "the end of the plan", atMost: 60) { simulator in

@@ -140,7 +140,8 @@ struct RepairScenarioTests {
     @Test("an owner with a corrupt record joins no quorum until it has recovered (R5, A3)")
     func corruption() throws {
         let scenario = try Self.scenario()
-        let (corrupted, missed) = (scenario.owners[0], scenario.owners[2])
+        let corrupted = scenario.owners[0]
+        let missed = scenario.owners[2]
         scenario.cut(off: missed)
         scenario.call(.set(value: Array("good".utf8), expiry: nil), at: corrupted)
         scenario.advance(500)

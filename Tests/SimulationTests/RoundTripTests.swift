@@ -77,7 +77,8 @@ struct RoundTripTests {
 
     @Test("each kind of command costs what the manual says", .long, arguments: ["abc", "aabbcc"])
     func table(_ zones: String) throws {
-        let (cluster, table) = (DistantCluster(zones), try Self.documented())
+        let cluster = DistantCluster(zones)
+        let table = try Self.documented()
         let client = try cluster.connect(to: 0)
         for (number, row) in Self.rows.enumerated() {
             // Repairs of the setup spare at least one of the samples.
@@ -111,7 +112,8 @@ struct RoundTripTests {
         "clients of all nodes share a hot key without errors or empty replies", .long,
         arguments: hotKeys.indices)
     func hotKey(_ index: Int) throws {
-        let (cluster, (commands, rate)) = (DistantCluster("abc"), Self.hotKeys[index])
+        let cluster = DistantCluster("abc")
+        let (commands, rate) = Self.hotKeys[index]
         let clients = try (0..<30).map { try cluster.connect(to: $0 % 3) }
         clients[0].call("RPUSH q " + Self.words(2000) { "\($0)" })
         let replies = cluster.repeatCalls(of: clients, for: DistantCluster.roundTrip * 100) {
@@ -150,7 +152,8 @@ struct RoundTripTests {
     @Test("WATCH notices a batch of SETs that leaves the value as it was")
     func unchangedValue() throws {
         let cluster = DistantCluster("abc")
-        let (watcher, writer) = (try cluster.connect(to: 0), try cluster.connect(to: 1))
+        let watcher = try cluster.connect(to: 0)
+        let writer = try cluster.connect(to: 1)
         watcher.call(["SET k 1", "WATCH k"])
         writer.call(["GET k"] + Array(repeating: "SET k 1", count: 5))
         #expect(watcher.call(["MULTI", "SET k 2", "EXEC"]).last == "nil")
@@ -159,7 +162,8 @@ struct RoundTripTests {
     @Test("pipelined blocks and messages keep their order among the connection's other commands")
     func pipelineOrder() throws {
         let cluster = DistantCluster("abc")
-        let (client, subscriber) = (try cluster.connect(to: 0), try cluster.connect(to: 1))
+        let client = try cluster.connect(to: 0)
+        let subscriber = try cluster.connect(to: 1)
         subscriber.call("SUBSCRIBE news")
         let replies = client.call([
             "SET a 1", "PUBLISH news first", "MULTI", "INCR a", "PUBLISH news second", "INCR b",
@@ -177,7 +181,8 @@ struct RoundTripTests {
     func scan(_ count: Int) throws {
         let client = try DistantCluster("aabbcc").connect(to: 0)
         client.call((0..<count).map { "SET key\($0) 1" })
-        var (cursor, pages): (Substring, [ArraySlice<Substring>]) = ("0", [])
+        var cursor: Substring = "0"
+        var pages: [ArraySlice<Substring>] = []
         repeat {
             let words = client.call("SCAN \(cursor) COUNT 1000").split { "[] ".contains($0) }
             cursor = words[0]
@@ -191,7 +196,8 @@ struct RoundTripTests {
     func distantProposer() throws {
         let near = Duration.milliseconds(1)
         let cluster = DistantCluster("abc") { $0 == 2 || $1 == 2 ? DistantCluster.roundTrip : near }
-        let (client, key) = (try cluster.connect(to: 0), try cluster.tag { $0[0] == 2 })
+        let client = try cluster.connect(to: 0)
+        let key = try cluster.tag { $0[0] == 2 }
         func named() -> [Int] {
             (0..<3).filter { cluster.node($0) { $0.health.warning != nil } == true }
         }
@@ -249,10 +255,10 @@ struct RoundTripTests {
         arguments: 1...8)
     func lostCoordinator(_ halfRoundTrips: Int) throws {
         let cluster = DistantCluster("aabbcc")
-        let (source, target) = (
-            try cluster.tag("s") { $0.contains(0) }, try cluster.tag("t") { !$0.contains(0) }
-        )
-        let (mover, reader) = (try cluster.connect(to: 0), try cluster.connect(to: 2))
+        let source = try cluster.tag("s") { $0.contains(0) }
+        let target = try cluster.tag("t") { !$0.contains(0) }
+        let mover = try cluster.connect(to: 0)
+        let reader = try cluster.connect(to: 2)
         mover.call([source, target].map { Self.queue.replacing("@", with: $0) })
         mover.send(["LMOVE \(source) \(target) LEFT RIGHT"])
         cluster.advance(DistantCluster.roundTrip / 2 * halfRoundTrips - .milliseconds(1))

@@ -75,7 +75,9 @@ final class SimulatedGrepCluster {
         simulator.grep(query, of: 0, at: simulator.machines[machine])
         simulator.run(until: start + delay)
         simulator.machines[victim].isPaused = true
-        var (hits, summary, elapsed) = ([GrepHit](), GrepSummary?.none, Int64(0))
+        var hits = [GrepHit]()
+        var summary = GrepSummary?.none
+        var elapsed = Int64(0)
         try wait("a grep for \(query.pattern) ends", step: 10_000_000) {
             if self.simulator.now >= start + delay + pause { self.resume(victim) }
             guard self.simulator.calls[number].isOver else { return false }
@@ -83,7 +85,8 @@ final class SimulatedGrepCluster {
             return true
         }
         if case .grep(let grep) = simulator.calls[number].purpose {
-            (hits, summary) = (grep.hits, grep.summary)
+            hits = grep.hits
+            summary = grep.summary
         }
         simulator.network.conditions.loss = 0
         resume(victim)

@@ -111,7 +111,8 @@ struct SlowLinkTests {
         scenario.advance(500)
         // One copy takes a second, which is ten retry intervals.
         scenario.simulator.network.bandwidth = Self.value.count
-        let (start, succeeded) = (scenario.simulator.now, scenario.simulator.checker.succeeded)
+        let start = scenario.simulator.now
+        let succeeded = scenario.simulator.checker.succeeded
         scenario.call(isWrite ? set : .get, at: scenario.nonOwner)
         scenario.advance(1_900)
         #expect(scenario.simulator.checker.succeeded == succeeded + 1)
@@ -143,7 +144,8 @@ struct SlowLinkTests {
     @Test("a grep waits for a batch that is in transit")
     func grep() throws {
         let scenario = try KeyScenario(.scripted(nodes: 4)) {
-            ($1.timeouts.grep, $1.timeouts.grepHedge) = (.seconds(30), .seconds(30))
+            $1.timeouts.grep = .seconds(30)
+            $1.timeouts.grepHedge = .seconds(30)
         }
         scenario.simulator.areFaultsEnabled = false
         scenario.call(.set(value: Self.value, expiry: nil), "k", .all, at: scenario.nonOwner)

@@ -7,8 +7,10 @@ import Testing
 @Suite("Clients that stop reading (W6)", .long)
 struct StalledClientScenarioTests {
     private static func run(nodes: Int, bug: NodeConfiguration.PlantedBug? = nil) -> Simulator {
-        var (plan, options) = (SimulationPlan.scripted(nodes: nodes), SimulationOptions())
-        (plan.clientMemory, options.plantedBug) = (512 << 10, bug)
+        var plan = SimulationPlan.scripted(nodes: nodes)
+        var options = SimulationOptions()
+        plan.clientMemory = 512 << 10
+        options.plantedBug = bug
         let simulator = Simulator(plan, options: options)
         for machine in simulator.machinesInService { simulator.start(machine.index) }
         simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }

@@ -91,7 +91,8 @@ struct TombstoneGCScenarioTests {
     func coordinatorUnreachable(bug: NodeConfiguration.PlantedBug?) throws {
         let minutes = getenv("GREPVINE_AWAY").flatMap { Int64(String(cString: $0)) } ?? 2
         let scenario = try Self.scenario(bug: bug)
-        let (writer, missed) = (scenario.nonOwner, scenario.owners[2])
+        let writer = scenario.nonOwner
+        let missed = scenario.owners[2]
         // Choose keys from the partition that the writer does not own.
         let keys = (0..<100_000).lazy.map { GrepvineKey("k\($0)") }.filter {
             Partition(of: $0) == Partition(of: "k")

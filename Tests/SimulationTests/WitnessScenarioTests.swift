@@ -204,7 +204,9 @@ private struct WitnessScenario {
             keys.filter { simulator.copies(of: $0, seenBy: machine)?.owners[0] == machine.index }
         }
         let index = try #require(groups.firstIndex { $0.count > 1 })
-        (self.simulator, holder, held) = (simulator, founders[index], groups[index])
+        self.simulator = simulator
+        holder = founders[index]
+        held = groups[index]
         others = keys.filter { !groups[index].contains($0) }
     }
 
@@ -222,7 +224,8 @@ private struct WitnessScenario {
 
     /// Reads a key at QUORUM, by default through a member that is not `holder`.
     func read(_ key: GrepvineKey, at machine: SimulatedMachine? = nil) -> Result {
-        (simulator.isFinalPhase, simulator.finalEntries) = (true, [:])
+        simulator.isFinalPhase = true
+        simulator.finalEntries = [:]
         simulator.call(.init(.get, key, .quorum), of: 0, at: machine ?? witness)
         simulator.wait(until: "the read of \(key)", atMost: 20) { $0.calls.last?.isOver == true }
         guard let entry = simulator.finalEntries[key] else { return .error }

@@ -33,7 +33,8 @@ struct DigestTests {
 
     @Test("a differing version changes only the digest of the key's partition")
     func difference() {
-        let (left, right) = (TestStore(seed: 1), TestStore(seed: 2))
+        let left = TestStore(seed: 1)
+        let right = TestStore(seed: 2)
         for record in Self.records {
             left.merge(record)
             right.merge(record)

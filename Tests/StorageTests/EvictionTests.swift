@@ -218,7 +218,8 @@ struct EvictionTests {
 
     @Test("a peer's eviction history removes and rejects older versions")
     func mergedHistory() {
-        let (source, copy) = (Self.store(), Self.store())
+        let source = Self.store()
+        let copy = Self.store()
         let partition = Partition(of: "{a}")
         for number in 0..<20 {
             source.merge(
@@ -256,9 +257,8 @@ struct EvictionTests {
         }
         let held = store.liveKeys
         let ratio = Double(hits) / Double(trace.keys.count)
-        let (fifo, lru) = (
-            trace.hitRatio(held, isLRU: false), trace.hitRatio(held, isLRU: true)
-        )
+        let fifo = trace.hitRatio(held, isLRU: false)
+        let lru = trace.hitRatio(held, isLRU: true)
         print("hit ratio at \(held) of 100000 keys: \(ratio), FIFO \(fifo), LRU \(lru)")
         #expect(ratio > fifo + 0.04)
         #expect(ratio > lru + 0.02)
@@ -279,7 +279,8 @@ struct ZipfTrace {
         var generator = SeededGenerator(seed: seed)
         keys = (0..<length).map { _ in
             let point = Double.random(in: 0..<sum, using: &generator)
-            var (low, high) = (0, count - 1)
+            var low = 0
+            var high = count - 1
             while low < high {
                 let middle = (low + high) / 2
                 if sums[middle] > point { high = middle } else { low = middle + 1 }
@@ -292,7 +293,8 @@ struct ZipfTrace {
     func hitRatio(_ capacity: Int, isLRU: Bool) -> Double {
         var timestamps: [Int: Int] = [:]
         var order: [(key: Int, stamp: Int)] = []
-        var (head, hits) = (0, 0)
+        var head = 0
+        var hits = 0
         for (time, key) in keys.enumerated() {
             if timestamps[key] != nil {
                 hits += 1

@@ -16,7 +16,8 @@ struct FullStoreTests {
             length: Int = 1000
         ) {
             var configuration = StoreConfiguration(memoryLimit: 4 << 20, evicts: evicts, seed: 1)
-            (configuration.compression, configuration.reservesSearchIndexes) = (mode, true)
+            configuration.compression = mode
+            configuration.reservesSearchIndexes = true
             configuration.evictsOnlyExpiring = onlyExpiring
             test.store = RecordStore(configuration: configuration)
             test.store.setEvictionMode(.evicting)
@@ -161,7 +162,8 @@ struct FullStoreTests {
         let cache = Cache(evicts: evicts)
         for number in 0..<6000 { cache.write(number) }
         for _ in 0..<60 { cache.tick(isSearched: true) }
-        let (keys, used) = (cache.test.liveKeys, cache.test.store.usedBytes)
+        let keys = cache.test.liveKeys
+        let used = cache.test.store.usedBytes
         while let job = cache.test.store.nextToIndex() {
             let bytes = [UInt8](repeating: 1, count: try #require(job.maxBytes))
             let index = SerializedSearchIndex(parts: [bytes], covered: job.snapshot.tail)

@@ -174,7 +174,8 @@ struct IndexingTests {
             }
             return number
         }
-        let (without, with) = (try fill(indexing: false), try fill(indexing: true))
+        let without = try fill(indexing: false)
+        let with = try fill(indexing: true)
         #expect(with < without * 95 / 100)
         #expect(with > without * 75 / 100)
     }

@@ -62,7 +62,12 @@ struct MergeTests {
         #expect(store.merge(first) == .identical)
         for change: (inout Record) -> Void in [
             { $0.value = [1, 3] }, { $0.value = [1] }, { $0.expiry = nil },
-            { $0.contentType = .json }, { ($0.kind, $0.expiry, $0.value) = (.tombstone, nil, []) },
+            { $0.contentType = .json },
+            {
+                $0.kind = .tombstone
+                $0.expiry = nil
+                $0.value = []
+            },
         ] {
             var other = first
             change(&other)
@@ -72,7 +77,8 @@ struct MergeTests {
         // Owners turn expired values into tombstones at different times, so the tombstone counts as
         // identical.
         var shrunk = first
-        (shrunk.kind, shrunk.value) = (.tombstone, [])
+        shrunk.kind = .tombstone
+        shrunk.value = []
         #expect(store.merge(shrunk) == .identical)
     }
 

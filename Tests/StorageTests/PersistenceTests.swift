@@ -102,7 +102,8 @@ struct PersistenceTests {
         for partition in Partition.all {
             #expect(next.digest(of: partition) == store.digest(of: partition))
         }
-        let (keys, tombstones) = (next.liveKeys, next.statistics.tombstones)
+        let keys = next.liveKeys
+        let tombstones = next.statistics.tombstones
         #expect(keys == store.liveKeys && tombstones == store.statistics.tombstones)
         // The restored store continues to work normally.
         Self.fill(&next, InMemorySegmentLog())

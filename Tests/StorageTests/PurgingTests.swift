@@ -59,7 +59,8 @@ struct PurgingTests {
     @Test(
         "an expired value is purged at the same time whether or not it is a tombstone (A3)")
     func expiredTombstones() {
-        let (eager, lazy) = (Self.store(), Self.store())
+        let eager = Self.store()
+        let lazy = Self.store()
         while eager.store.expire(budget: 4096, now: GrepvineTime(milliseconds: 9999)) > 0 {}
         #expect(eager.statistics.tombstones > lazy.statistics.tombstones)
         #expect(eager.digest(of: Self.partition) == lazy.digest(of: Self.partition))

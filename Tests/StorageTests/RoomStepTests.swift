@@ -13,7 +13,9 @@ struct RoomStepTests {
         _ mode: EvictionMode, isTransfer: Bool = false, fits: Bool = true,
         effective: [RoomStep] = [], allocatesAfter: Int = 0
     ) -> [RoomStep] {
-        var (steps, effective, hadEffect) = ([RoomStep](), effective[...], false)
+        var steps = [RoomStep]()
+        var effective = effective[...]
+        var hadEffect = false
         while steps.count < 20,
             let step = RoomStep.next(
                 after: steps.last, hadEffect: hadEffect, mode: mode, isTransfer: isTransfer,

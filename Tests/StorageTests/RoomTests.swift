@@ -39,9 +39,11 @@ struct RoomTests {
             }
         }
         fill(.ordinary)
-        let (full, promised) = (test.store.usedBytes, test.store.maxTransactionBytes)
+        let full = test.store.usedBytes
+        let promised = test.store.maxTransactionBytes
         fill(.reserved)
-        let (used, bound) = (test.store.usedBytes, (4 << 20) + (300 << 10))
+        let used = test.store.usedBytes
+        let bound = (4 << 20) + (300 << 10)
         #expect(promised > 0 && promised <= used - full)
         #expect(used <= bound)
     }
@@ -92,7 +94,8 @@ struct RoomTests {
     @Test("a compressed value counts with its stored size")
     func compression() {
         var configuration = test.store.configuration
-        (configuration.evicts, configuration.compression) = (false, .always)
+        configuration.evicts = false
+        configuration.compression = .always
         test.store = RecordStore(configuration: configuration)
         for number in 0..<8 { put(GrepvineKey("\(number)"), .bytes, expires: true) }
         for _ in 0..<8 { test.store.tickCompression() }

@@ -141,9 +141,11 @@ struct SpillTests {
         for number in 0..<count {
             #expect(Self.put(number, number + 1, Self.value(number, 1), in: &store) == .accepted)
         }
-        let (kept, evictable) = (store.liveKeys, store.excessBytes)
+        let kept = store.liveKeys
+        let evictable = store.excessBytes
         #expect(evictable > Self.limit)
-        let (inMemory, live) = (store.counters.candidates.bytes, store.liveBytes)
+        let inMemory = store.counters.candidates.bytes
+        let live = store.liveBytes
         #expect((live / 2..<live).contains(inMemory), "spilled values are no candidates")
         store.setEvictionMode(.evicting)
         let remaining = store.liveKeys
@@ -207,7 +209,8 @@ struct SpillTests {
             let outcome = cold.scrub(partition)
             #expect(outcome.corrupt == 0 && !outcome.isMiscounted)
         }
-        let (live, dead) = (cold.segments.totals.coldBytes, cold.segments.totals.coldDeadBytes)
+        let live = cold.segments.totals.coldBytes
+        let dead = cold.segments.totals.coldDeadBytes
         #expect(dead * 4 <= live, "\(dead) of \(live) bytes on disk are dead")
     }
 

@@ -51,7 +51,8 @@ struct StampAndTagTests {
         // Like a lock, a tag starts as read, so it goes only when the main queue is under pressure.
         for (index, var record) in Record.documents(0..<5000).enumerated()
         where test.record(Self.tag.key)?.kind == .value {
-            (record.version, record.expiry) = (.at(UInt64(index + 2)), Self.expiry)
+            record.version = .at(UInt64(index + 2))
+            record.expiry = Self.expiry
             #expect(test.merge(record) == .accepted)
             for _ in 0..<2 { _ = test.read(record.key) }
         }
@@ -60,7 +61,8 @@ struct StampAndTagTests {
 
     @Test("the changes of a tag are recorded only while it is watched", arguments: [false, true])
     func changes(isWatched: Bool) {
-        let (test, key) = (TestStore(), Self.tag.key)
+        let test = TestStore()
+        let key = Self.tag.key
         let hash = test.hash(key)
         test.store.keyChanges.setFilter(.all, for: .broadcastTracking)
         if isWatched { test.store.keyChanges.watch(hash) }

@@ -10,7 +10,8 @@ extension TestStore {
         var configuration = StoreConfiguration(
             segmentSize: 64 << 10, firstSegmentSize: 64 << 10, memoryLimit: limit,
             spills: log != nil, seed: 1)
-        (configuration.compression, configuration.minCompressionBytes) = (mode, 1)
+        configuration.compression = mode
+        configuration.minCompressionBytes = 1
         let test = TestStore()
         test.store = RecordStore(configuration: configuration)
         if let log { test.store.persist(with: log) }
@@ -53,7 +54,8 @@ extension TestStore {
         #expect(wrong.isEmpty, sourceLocation: sourceLocation)
         let isSnapshotEqual = snapshot().records.byKey == records.byKey
         #expect(isSnapshotEqual, sourceLocation: sourceLocation)
-        var (values, saved) = (0, 0)
+        var values = 0
+        var saved = 0
         for record in records {
             guard let stored = store.find(record.key), stored.isCompressed else { continue }
             values += 1

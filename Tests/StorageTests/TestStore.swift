@@ -15,7 +15,8 @@ final class TestStore {
             segmentSize: evicts ? 32 << 20 : segmentSize, firstSegmentSize: 4096,
             memoryLimit: memoryLimit, evicts: evicts, evictionHistorySize: historySize,
             seed: seed, pageLines: pageLines, hashMask: hashMask)
-        (configuration.compression, configuration.minCompressionBytes) = (compression, 1)
+        configuration.compression = compression
+        configuration.minCompressionBytes = 1
         store = RecordStore(configuration: configuration)
     }
 

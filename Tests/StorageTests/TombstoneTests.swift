@@ -81,7 +81,8 @@ struct TombstoneTests {
             while store.merge(Self.record(number)) == .accepted { number += 1 }
             return number
         }
-        let (empty, withTombstones) = (Self.store(), Self.store())
+        let empty = Self.store()
+        let withTombstones = Self.store()
         _ = Self.delete(withTombstones) { $0.statistics.tombstoneBytes > Self.limit / 32 }
         let capacity = fill(empty)
         #expect(fill(withTombstones) >= capacity * 97 / 100)

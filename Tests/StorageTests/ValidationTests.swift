@@ -117,7 +117,8 @@ struct ValidationTests {
     @Test("a stamp of 0 and a stamped tombstone are rejected")
     func stamps() {
         let record = Self.records[5]
-        var (zero, tombstone) = (record.encoded(), record.encoded())
+        var zero = record.encoded()
+        var tombstone = record.encoded()
         zero[RecordLayout.headerSize + record.key.bytes.count + 8] = 0
         tombstone[RecordLayout.flags + 1] |= UInt8(RecordLayout.isTombstone >> 8)
         for bytes in [zero, tombstone] {

@@ -14,7 +14,8 @@ struct ValueCompressionTests {
         records[2].value = [1, 2, 3]
         records[3].value = Array(repeating: 7, count: 100_000)
         test.write(records)
-        let (digest, bytes) = (test.digest(of: Record.documentPartition), test.statistics.liveBytes)
+        let digest = test.digest(of: Record.documentPartition)
+        let bytes = test.statistics.liveBytes
         test.compressAll()
         #expect(test.compression.values == 199)
         #expect(test.statistics.storedBytes < bytes / 4)
@@ -144,7 +145,8 @@ struct ValueCompressionTests {
     @Test("new data gets a new dictionary, and a dictionary that few values use is freed")
     func dictionariesFollowData() throws {
         let test = TestStore.compressing()
-        let (old, new) = (Record.documents(0..<200), Record.documents(200..<400, topic: 2))
+        let old = Record.documents(0..<200)
+        let new = Record.documents(200..<400, topic: 2)
         for records in [old, new] {
             test.write(records)
             test.compressAll()

@@ -48,7 +48,8 @@ struct WitnessStoreTests {
 
     @Test("a full store gives up values before keys, and its digests do not change (E3)")
     func full() {
-        let (store, roomy) = (Self.store(), TestStore())
+        let store = Self.store()
+        let roomy = TestStore()
         for number in 0..<3000 {
             #expect(store.merge(Self.record(number)) == .accepted)
             roomy.merge(Self.record(number))
@@ -123,7 +124,8 @@ struct WitnessStoreTests {
 
     @Test("only the value of its version restores a witness, and a repeated write is identical")
     func restoring() {
-        let (store, record) = (Self.store(), Self.record(0))
+        let store = Self.store()
+        let record = Self.record(0)
         for number in 0..<1500 { store.merge(Self.record(number)) }
         #expect(store.merge(record) == .identical)
         var other = record
@@ -149,7 +151,9 @@ struct WitnessStoreTests {
 
     @Test("a witness is valid only as a copy, and does not replace its value")
     func copies() throws {
-        let (source, receiver, record) = (Self.store(), Self.store(), Self.record(0))
+        let source = Self.store()
+        let receiver = Self.store()
+        let record = Self.record(0)
         source.merge(record)
         var bytes: [UInt8] = []
         let stored = source.store.find(record.key)

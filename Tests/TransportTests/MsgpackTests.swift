@@ -31,25 +31,25 @@ import Testing
     @Test("every type round-trips, both nested and as consecutive top-level values")
     func roundTrip() throws {
         var reader = try MsgpackReader(Self.sample())
-        let (eight, isTrue) = (
-            try reader.readArrayCount(),
-            try {
-                try reader.readNil()
-                return try reader.readBool()
-            }()
-        )
+        let eight = try reader.readArrayCount()
+        let isTrue = try {
+            try reader.readNil()
+            return try reader.readBool()
+        }()
         #expect(eight == 8 && isTrue)
-        let (low, high) = (try reader.readInt(), try reader.readUInt())
+        let low = try reader.readInt()
+        let high = try reader.readUInt()
         #expect(low == .min && high == .max)
-        let (text, blob) = (try reader.readString(), try reader.readBytes())
+        let text = try reader.readString()
+        let blob = try reader.readBytes()
         #expect(text == "grüße" && blob == [0, 255, 7])
-        let (pairs, a, none) = (
-            try reader.readMapCount(), try reader.readString(), try reader.readArrayCount()
-        )
+        let pairs = try reader.readMapCount()
+        let a = try reader.readString()
+        let none = try reader.readArrayCount()
         #expect(pairs == 2 && a == "a" && none == 0)
-        let (b, number, minus) = (
-            try reader.readString(), try reader.readDouble(), try reader.readInt()
-        )
+        let b = try reader.readString()
+        let number = try reader.readDouble()
+        let minus = try reader.readInt()
         #expect(b == "b" && number == 1.5 && minus == -7)
         let isAtEnd = reader.isAtEnd
         #expect(!isAtEnd)

@@ -62,7 +62,8 @@ struct PollerTests {
 
     @Test("sockets and wakeups are non-blocking and are not inherited by child processes")
     func descriptorFlags() throws {
-        let (pair, wakeup) = (try Loopback(), try Wakeup())
+        let pair = try Loopback()
+        let wakeup = try Wakeup()
         defer { withExtendedLifetime((pair, wakeup)) {} }
         for descriptor in [pair.client.descriptor, pair.server.descriptor, wakeup.descriptor] {
             #expect(fcntl(descriptor, F_GETFL) & O_NONBLOCK != 0)
@@ -74,7 +75,9 @@ struct PollerTests {
     func brokenPipe() throws {
         let pair = try Loopback()
         // A blocked signal stays pending even if another test has made the process ignore it.
-        var (blocked, previous, pending) = (sigset_t(), sigset_t(), sigset_t())
+        var blocked = sigset_t()
+        var previous = sigset_t()
+        var pending = sigset_t()
         sigaddset(&blocked, SIGPIPE)
         pthread_sigmask(SIG_BLOCK, &blocked, &previous)
         defer { pthread_sigmask(SIG_SETMASK, &previous, nil) }

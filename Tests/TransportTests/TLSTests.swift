@@ -147,8 +147,10 @@ final class TLSTests {
     func badFiles() throws {
         for name in ["missing.pem", "gossip.key", "admin-key.pem"] {
             let path = "\(directory.path)/\(name)"
-            var (badKey, badCA) = (files("node"), files("node"))
-            (badKey.keyFile, badCA.caFile) = (path, path)
+            var badKey = files("node")
+            var badCA = files("node")
+            badKey.keyFile = path
+            badCA.caFile = path
             for files in [badKey, badCA] {
                 let error = #expect(throws: TLSError.self) { try TLSContext(files) }
                 #expect(error?.file == path)

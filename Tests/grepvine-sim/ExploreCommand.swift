@@ -62,7 +62,9 @@ struct ExploreCommand {
     }
 
     private func runCampaign() async -> Int32 {
-        var (runs, failures, reached) = (0, 0, [SpecialCase: Int]())
+        var runs = 0
+        var failures = 0
+        var reached = [SpecialCase: Int]()
         await withTaskGroup(of: [(UInt64, ExplorationReport)].self) { [explorer] group in
             var remaining = seeds.makeIterator()
             func addTask() {

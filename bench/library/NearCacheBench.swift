@@ -11,7 +11,8 @@ struct NearCacheBench {
     func measureHits() async throws {
         try await withClients { cached, plain in
             let misses = try statistics(of: cached).misses
-            let (near, quorum) = (cached.bytes, plain.bytes.with(consistency: .quorum))
+            let near = cached.bytes
+            let quorum = plain.bytes.with(consistency: .quorum)
             try await TimedCall.compare(
                 TimedCall(name: "hit", callsPerRound: 10_000) {
                     try await LibraryBench.read($0, near)
@@ -36,7 +37,8 @@ struct NearCacheBench {
                 try await fill(cached, with: key)
                 // The pause keeps the writes out of step with the nodes' timers.
                 try await Task.sleep(for: .microseconds(Int.random(in: 0...4000)))
-                let (start, text) = (ContinuousClock.now, "\(number)")
+                let start = ContinuousClock.now
+                let text = "\(number)"
                 async let receipt = plain.strings.with(consistency: .quorum).set(key, text)
                 try await poll("\(key) has changed") { try await cached.strings.get(key) == text }
                 delays.append(start.duration(to: .now))

@@ -31,7 +31,8 @@ enum SoakApplication {
         let fields = line.utf8.split(separator: UInt8(ascii: "\t"), maxSplits: 2).map(Array.init)
         let key = String(decoding: fields[1], as: UTF8.self)
         let start = ContinuousClock.now
-        var (outcome, text) = ("ok", [UInt8]())
+        var outcome = "ok"
+        var text = [UInt8]()
         do {
             if fields.count > 2 {
                 try await client.bytes.set(key, fields[2], expiration: .after(.seconds(3600)))
@@ -39,7 +40,8 @@ enum SoakApplication {
                 text = try await client.bytes.get(key) ?? []
             }
         } catch {
-            (outcome, text) = ("error", Array("\(error)".utf8))
+            outcome = "error"
+            text = Array("\(error)".utf8)
         }
         let head = "\t\(start.duration(to: .now) / .seconds(1))\t\(outcome)\t"
         let reply = fields[0] + head.utf8 + text + [UInt8(ascii: "\n")]

@@ -28,7 +28,8 @@ struct TimedCall {
 
     private func meanTime(in round: Int) async throws -> Duration {
         let keys = LibraryBench.keys
-        let (start, startCPU) = (ContinuousClock.now, clock())
+        let start = ContinuousClock.now
+        let startCPU = clock()
         for number in round * callsPerRound..<(round + 1) * callsPerRound {
             try await call(keys[number % keys.count])
         }

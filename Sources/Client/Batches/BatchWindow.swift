@@ -42,7 +42,8 @@ struct BatchWindow<Output: Sendable>: Sendable {
         restartsTimeout = timeout == nil
         self.stopsAtFailure = stopsAtFailure
         self.overloadTimeout = overloadTimeout ?? self.timeout
-        (deadline, succeededAt) = (start + self.timeout, start)
+        deadline = start + self.timeout
+        succeededAt = start
         maxCalls = max(1, client.maxCallsPerBatch / count)
         maxBytes = client.configuration.maxFrame / 4 / count
         size = maxCalls

@@ -36,7 +36,9 @@ struct DeliveredVersions {
         let state = State(version: version, isGone: isGone, stream: stream)
         if newer.updateValue(state, forKey: key) == nil { keyBytes += key.bytes.count }
         if newer.count >= Self.maxKeysPerGeneration || keyBytes >= Self.maxKeyBytesPerGeneration {
-            (older, newer, keyBytes) = (newer, [:], 0)
+            older = newer
+            newer = [:]
+            keyBytes = 0
         }
         return true
     }

@@ -54,7 +54,8 @@ struct Feed<Update: Hashable & Sendable>: AsyncSequence, Sendable {
                 try Task.checkCancellation()
                 return pending.removeFirst()
             } catch {
-                (self.reader, pending) = (nil, [])
+                self.reader = nil
+                pending = []
                 throw error
             }
         }

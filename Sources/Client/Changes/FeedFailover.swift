@@ -29,7 +29,8 @@ struct FeedFailover {
         if isFirst { missingSince = nil }
         missingSince = batch.missingPartitions > 0 ? missingSince ?? now : nil
         guard !isFirst || !batch.events.isEmpty else { return }
-        (failures, outage) = (0, nil)
+        failures = 0
+        outage = nil
         guard missingSince == nil else { return }
         avoided = []
         missingTimeout.reset()

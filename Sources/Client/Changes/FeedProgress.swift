@@ -57,10 +57,13 @@ struct FeedProgress {
     mutating func advance(past batch: inout ChangeBatch, at time: GrepvineTime?) -> Bool {
         if phase == .anchoring {
             if let anchor = batch.cursor {
-                (phase, cursor) = (.listing, anchor)
+                phase = .listing
+                cursor = anchor
                 settledBefore = time.map { $0 + (.zero - Self.settledAge) }
             }
-            (batch.events, batch.cursor, batch.isCaughtUp) = ([], nil, false)
+            batch.events = []
+            batch.cursor = nil
+            batch.isCaughtUp = false
             return phase == .anchoring
         }
         var rewinds = false
@@ -68,10 +71,15 @@ struct FeedProgress {
             let end = batch.events.firstIndex(of: .endOfExisting)
         {
             batch.events.removeSubrange((end + 1)...)
-            (batch.cursor, batch.isCaughtUp, rewinds) = (cursor, false, true)
+            batch.cursor = cursor
+            batch.isCaughtUp = false
+            rewinds = true
         }
         batch.events = batch.events.filter { admit($0) }
-        if phase == .listing { (batch.cursor, batch.isCaughtUp) = (nil, false) }
+        if phase == .listing {
+            batch.cursor = nil
+            batch.isCaughtUp = false
+        }
         cursor = batch.cursor ?? cursor
         return !rewinds
     }
@@ -86,7 +94,9 @@ struct FeedProgress {
             return version > lastFlush
         case .gap: return true
         case .endOfExisting:
-            (phase, listed, canResume) = (.following, [], true)
+            phase = .following
+            listed = []
+            canResume = true
             return true
         }
     }

@@ -18,7 +18,8 @@ package final class FeedReader {
 
     /// - Parameter retryFor: How long to try other nodes after a stream has failed.
     package init(_ client: GrepvineClient, _ query: ChangeQuery, retryFor: Duration) {
-        (self.client, self.query) = (client, query)
+        self.client = client
+        self.query = query
         // A batch can exceed its size by one value, and must still fit a frame.
         self.query.maxBatchBytes = min(query.maxBatchBytes, client.configuration.maxFrame / 32)
         progress = FeedProgress(query.start)
@@ -144,7 +145,8 @@ extension ChangeBatch {
             let excess = events.indices.filter({ events[$0].isUpdate }).dropFirst(maxUpdates).first
         else { return }
         events.removeSubrange(excess...)
-        (cursor, isCaughtUp) = (nil, false)
+        cursor = nil
+        isCaughtUp = false
     }
 }
 

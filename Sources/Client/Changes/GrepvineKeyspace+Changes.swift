@@ -31,7 +31,8 @@ extension GrepvineKeyspace {
         var query = ChangeQuery()
         query.prefix = self.prefix + prefix.grepvineBytes
         query.start = start
-        (query.includesValues, query.includesExpiries) = (includesValues, includesExpiries)
+        query.includesValues = includesValues
+        query.includesExpiries = includesExpiries
         return Feed<GrepvineChange>(client: client, query: query, retryFor: retryFor) {
             guard case .change(var change) = $0 else { return nil }
             change.omitsValue = !includesValues
@@ -57,7 +58,8 @@ extension GrepvineKeyspace {
         retryFor: Duration = .seconds(60)
     ) -> some AsyncSequence<GrepvineFeedEvent<GrepHit>, any Error> & Sendable {
         var followed = ChangeQuery()
-        (followed.grep, followed.start) = (confined(query), start)
+        followed.grep = confined(query)
+        followed.start = start
         return Feed<GrepHit>(client: client, query: followed, retryFor: retryFor) {
             if case .hit(let hit) = $0 { hit.decoded() } else { nil }
         }

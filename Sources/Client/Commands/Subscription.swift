@@ -24,7 +24,9 @@ private final class Subscription: AsyncSequence, Sendable {
         guard case .atomic(.integer(let number), _) = try reply.response(),
             let stream = UInt32(exactly: number)
         else { throw GrepvineError.unexpectedResponse }
-        (self.client, self.stream, connection) = (client, stream, reply.connection)
+        self.client = client
+        self.stream = stream
+        connection = reply.connection
     }
 
     deinit { close() }

@@ -67,9 +67,9 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             try tolerate($1)
             failed.insert($0)
         }
-        var (values, replaced, absent): ([GrepvineKey: Value], Versions, [GrepvineKey]) = (
-            [:], [:], []
-        )
+        var values: [GrepvineKey: Value] = [:]
+        var replaced: Versions = [:]
+        var absent: [GrepvineKey] = []
         var stamp = rules.tags.stamp(in: entries)
         for key in keys where !failed.contains(key) {
             guard let entry = entries[key] else {
@@ -95,7 +95,8 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             }
         } catch let failure as GrepvineError {
             try tolerate(failure)
-            (replaced, absent) = ([:], [])
+            replaced = [:]
+            absent = []
         }
         let placeholders = try await send(
             absent.map { ($0, .sharedPlaceholder) }, accepting: [.ok, .null])
@@ -154,7 +155,8 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         let items = steps.map {
             (key: $0, request: TypedRequest.outcome(of: AtomicCommand($1), on: $0))
         }
-        var (versions, failure): (Versions, GrepvineError?) = ([:], nil)
+        var versions: Versions = [:]
+        var failure: GrepvineError? = nil
         // A full cluster will not have room soon.
         let results = try await client.send(
             items, timeout: operations.timeout, overloadTimeout: .milliseconds(100))

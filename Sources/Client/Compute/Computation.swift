@@ -38,8 +38,11 @@ struct Computation<Value: Sendable>: Sendable {
         timeLimit: Duration,
         compute: @escaping @Sendable @concurrent () async throws -> Value?
     ) {
-        (self.client, self.lookup, self.rules) = (client, lookup, rules)
-        (self.timeLimit, self.compute) = (timeLimit, compute)
+        self.client = client
+        self.lookup = lookup
+        self.rules = rules
+        self.timeLimit = timeLimit
+        self.compute = compute
     }
 
     /// The bounds of the interval at which a client that waits for the lease polls.
@@ -191,9 +194,8 @@ struct Computation<Value: Sendable>: Sendable {
 
     /// Returns the key's version, and its value unless that is unreadable or invalidated.
     private func read() async throws -> (outcome: Outcome?, version: GrepvineVersion?) {
-        let (sentAt, operations) = (
-            SystemClock.instant(), KeyOperations(client, consistency: .quorum, readMode: .value)
-        )
+        let sentAt = SystemClock.instant()
+        let operations = KeyOperations(client, consistency: .quorum, readMode: .value)
         async let stamp = rules.tags.currentStamp(client)
         guard let entry = try await operations.entry(of: key, atLeast: lookup.options.atLeast)
         else {
@@ -242,7 +244,9 @@ extension Computation {
             renewal?.cancel()
         }
         let start = SystemClock.instant()
-        var (state, placedAt, isOutdated) = (state, state.hasValue ? nil : state.sentAt, false)
+        var isOutdated = false
+        var placedAt = state.hasValue ? nil : state.sentAt
+        var state = state
         while true {
             let check =
                 SystemClock.instant() + Self.interval(since: start, within: Self.checkIntervals)
@@ -283,7 +287,9 @@ extension Computation {
                 return true
             }
             guard step.reply == .ok else { return false }
-            (state.version, state.sentAt, placedAt) = (step.version, checkedAt, step.sentAt)
+            state.version = step.version
+            state.sentAt = checkedAt
+            placedAt = step.sentAt
             return true
         }
         guard let current = try? await inspect(.inspect, timeout: ComputeCommand.maxPlaceholderAge)
@@ -338,7 +344,8 @@ extension Computation {
         let step = try await send(command, timeout: timeout)
         var state = KeyState(version: step.version, hasValue: false, sentAt: step.sentAt)
         if case .integer(let ttl) = step.reply {
-            (state.hasValue, state.ttl) = (true, ttl < 0 ? nil : .milliseconds(ttl))
+            state.hasValue = true
+            state.ttl = ttl < 0 ? nil : .milliseconds(ttl)
         }
         return state
     }
@@ -348,7 +355,8 @@ extension Computation {
         mayHoldLease = true
         let step = try await send(
             .acquire(holder: holder, ttl: leaseTTL, replacing: notFoundMarker))
-        (mayHoldLease, notFoundMarker) = (step.reply == .ok, nil)
+        mayHoldLease = step.reply == .ok
+        notFoundMarker = nil
         if case .bytes(let text) = step.reply {
             notFoundMarker = GrepvineVersion(String(decoding: text, as: UTF8.self))
             if notFoundMarker == nil { otherHolders.insert(text) }

@@ -38,10 +38,15 @@ final class FlightTable: @unchecked Sendable {
         /// - Parameter value: Nil for "not found".
         init<Value: Sendable>(_ value: Value?, _ version: GrepvineVersion = .zero, validAt: Instant)
         {
-            (result, self.version, self.validAt) = (.success(Box(value: value)), version, validAt)
+            result = .success(Box(value: value))
+            self.version = version
+            self.validAt = validAt
         }
 
-        init(_ error: any Error) { (result, validAt) = (.failure(error), .distantFuture) }
+        init(_ error: any Error) {
+            result = .failure(error)
+            validAt = .distantFuture
+        }
 
         /// Throws the flight's error, if it has one.
         func check() throws { _ = try result.get() }
@@ -137,7 +142,11 @@ final class FlightTable: @unchecked Sendable {
     /// Fails all callers, and cancels all flights and refreshes.
     func shutDown() {
         let (ended, tasks) = lock.withLock {
-            defer { (isShutDown, flights, open) = (true, [:], [:]) }
+            defer {
+                isShutDown = true
+                flights = [:]
+                open = [:]
+            }
             return (flights.values, refreshes.values)
         }
         for flight in ended {

@@ -22,8 +22,10 @@ public struct GrepvineComputePolicy: Hashable, Sendable {
         expiration: GrepvineExpiration = .never, staleWhileRevalidate: Duration = .zero,
         notFoundTTL: Duration? = nil, tags: [String] = []
     ) {
-        (self.expiration, self.staleWhileRevalidate) = (expiration, staleWhileRevalidate)
-        (self.notFoundTTL, self.tags) = (notFoundTTL, tags)
+        self.expiration = expiration
+        self.staleWhileRevalidate = staleWhileRevalidate
+        self.notFoundTTL = notFoundTTL
+        self.tags = tags
     }
 }
 

@@ -20,7 +20,9 @@ extension ClientEventLoop {
             return openKnownAddresses(of: link, otherwise: "the address is invalid")
         }
         link.state = .resolving
-        let (address, token, resolutions) = (link.address, link.token, resolutions)
+        let address = link.address
+        let token = link.token
+        let resolutions = resolutions
         let isStarted = WorkerThread.detach("resolve") {
             let result = Result { () throws(SocketError) in try Resolver.resolve(address) }
             _ = resolutions.post(DNSResolution(token: token, result: result))
@@ -186,12 +188,15 @@ extension ClientEventLoop {
         link.attemptDeadline = .distantFuture
         link.remainingAddresses = []
         link.handshakeFailure = nil
-        (link.inFlight, link.polls) = ([:], [])
+        link.inFlight = [:]
+        link.polls = []
         link.writes.removeAll()
         link.reads.removeAll()
         link.gets.removeAll()
         link.health.recordClose()
-        (link.abandonedOpens, link.openGreps, link.suspects) = ([], [], [])
+        link.abandonedOpens = []
+        link.openGreps = []
+        link.suspects = []
     }
 
     /// Closes the connections to nodes outside the topology once their calls and greps have ended.
@@ -235,7 +240,9 @@ extension ClientEventLoop {
                 pipe, inputLimit: 2 * configuration.maxFrame,
                 outputLimit: 4 * configuration.maxFrame)
             try poller.add(connection.descriptor, token: link.token, interest: .read)
-            (link.connection, link.interest, link.state) = (connection, .read, .handshaking)
+            link.connection = connection
+            link.interest = .read
+            link.state = .handshaking
             inProcessConnection.store(id, ordering: .relaxed)
             sendHello(link, connection)
         } catch {
@@ -283,7 +290,8 @@ extension ClientEventLoop {
     /// buffer.
     func flushBatches(of link: NodeLink) {
         guard let connection = link.connection else { return }
-        let (epoch, timestamp) = (link.batchEpoch, clock.latest)
+        let epoch = link.batchEpoch
+        let timestamp = clock.latest
         link.writes.flush(to: &connection.output, epoch: epoch, clock: timestamp)
         link.reads.flush(to: &connection.output, epoch: epoch, clock: timestamp)
         link.gets.flush(to: &connection.output, epoch: epoch, clock: timestamp)

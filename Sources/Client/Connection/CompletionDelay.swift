@@ -25,7 +25,8 @@ struct CompletionDelay {
 
     /// Ends the delay, after which the completed calls, if any, are resumed.
     mutating func end(resumingCallers: Bool, at now: Instant) {
-        (deadline, group) = (.distantFuture, nil)
+        deadline = .distantFuture
+        group = nil
         if resumingCallers { resumedAt = now }
     }
 

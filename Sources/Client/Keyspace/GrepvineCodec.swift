@@ -102,7 +102,8 @@ struct JSONCoder: Sendable {
     private let makeDecoder: @Sendable () -> JSONDecoder
 
     init(_ configuration: GrepvineClientConfiguration) {
-        (makeEncoder, makeDecoder) = (configuration.jsonEncoder, configuration.jsonDecoder)
+        makeEncoder = configuration.jsonEncoder
+        makeDecoder = configuration.jsonDecoder
     }
 
     func encode(_ value: some Encodable) throws(GrepvineError) -> [UInt8] {

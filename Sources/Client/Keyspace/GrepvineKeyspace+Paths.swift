@@ -80,7 +80,8 @@ extension GrepvineKeyspace {
     public func increment<Number: Numeric & Codable>(
         _ id: ID, path: String, by amount: Number
     ) async throws -> [Number?] {
-        let (key, step) = (key(for: id), try json.encode(amount))
+        let key = key(for: id)
+        let step = try json.encode(amount)
         let (reply, _) = try await run("json.numincrby", key, path, [step], as: .increment)
         do throws(GrepvineError) {
             guard case .byProtocol(.bytes(let bytes), _) = reply else { throw .unexpectedResponse }

@@ -239,8 +239,11 @@ public struct GrepvineEntry<Value: Sendable>: Sendable {
     public let mayBeStale: Bool
 
     init(_ value: Value, _ stored: StoredEntry) {
-        (self.value, contentType, version) = (value, stored.contentType, stored.version)
-        (expiry, mayBeStale) = (stored.expiry, stored.mayBeStale)
+        self.value = value
+        contentType = stored.contentType
+        version = stored.version
+        expiry = stored.expiry
+        mayBeStale = stored.mayBeStale
     }
 }
 

@@ -66,7 +66,8 @@ extension KeyOperations {
             }
             bytes += page.bytes
             guard let next = page.next else {
-                (entry.value, entry.contentType) = (bytes, entry.contentType.unchunked)
+                entry.value = bytes
+                entry.contentType = entry.contentType.unchunked
                 // In an unchunked record, this expiry would belong only to the last field.
                 if entry.contentType == .hash, let hash = ExpiringHash(bytes),
                     hash.lastFieldExpiry == entry.expiry
@@ -78,7 +79,8 @@ extension KeyOperations {
             guard next > cursor || root == nil, next >= 0 else {
                 throw GrepvineError.unexpectedResponse
             }
-            (root, cursor) = (entry, next)
+            root = entry
+            cursor = next
         }
     }
 }

@@ -53,7 +53,8 @@ final class SharedNearCache: Sendable {
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
     func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion?) -> StoredEntry?? {
         key.bytes.withRawSpan { bytes in
-            let (hash, now) = (FastHash.hash(bytes, secret: seed), SystemClock.instant())
+            let hash = FastHash.hash(bytes, secret: seed)
+            let now = SystemClock.instant()
             let shard = shards[Self.shardIndex(of: hash)]
             shard.lock.lock()
             defer { shard.lock.unlock() }

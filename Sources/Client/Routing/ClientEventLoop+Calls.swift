@@ -380,7 +380,8 @@ extension ClientEventLoop {
         }
         memberLinks = topology.members.map { member in
             let link = ready[member.id] ?? link(to: member.address)
-            (link.member, link.membership) = (member.id, Self.membership(of: member))
+            link.member = member.id
+            link.membership = Self.membership(of: member)
             link.isInOwnZone = member.zone == configuration.zone
             link.isInProcess = configuration.inProcessNode?.isAt(link.address) == true
             return link
@@ -512,7 +513,10 @@ extension ClientEventLoop {
         switch result {
         case .success(.topology(let fetched)):
             adopt(fetched)
-            for call in waiting { (call.tried, call.connectionFailures) = ([], []) }
+            for call in waiting {
+                call.tried = []
+                call.connectionFailures = []
+            }
             backlog += waiting
         case .success:
             handleRefreshFailure(waiting, "unexpected response to a topology request", .badResponse)

@@ -50,7 +50,8 @@ final class FanOutRequest {
         self.epoch = epoch
         self.id = id
         self.call = call
-        (deadline, trace) = (call.deadline, call.trace)
+        deadline = call.deadline
+        trace = call.trace
         mayBatch = !call.isTraced
         self.key = key
         self.links = links

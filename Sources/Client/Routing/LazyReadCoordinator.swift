@@ -29,7 +29,9 @@ struct LazyReadCoordinator {
 
     init(_ key: GrepvineKey, owners: [NodeID], level: GrepvineConsistency, atLeast: GrepvineVersion)
     {
-        (self.key, self.owners, self.level) = (key, owners, level)
+        self.key = key
+        self.owners = owners
+        self.level = level
         initialRequests = level.repliesNeeded(of: owners.count)
         if atLeast != .zero { createCoordinator(atLeast: atLeast) }
     }

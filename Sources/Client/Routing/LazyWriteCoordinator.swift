@@ -31,7 +31,9 @@ struct LazyWriteCoordinator {
     private var general: [WriteCoordinator] = []
 
     init(owners: [NodeID], level: GrepvineConsistency, version: GrepvineVersion) {
-        (self.owners, self.level, self.version) = (owners, level, version)
+        self.owners = owners
+        self.level = level
+        self.version = version
     }
 
     var isAcceptedByAll: Bool { accepting.nonzeroBitCount == owners.count }

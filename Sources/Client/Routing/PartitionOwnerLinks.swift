@@ -5,7 +5,10 @@ struct OwnerContactOrder {
     let links: [NodeLink]
     let ids: [NodeID]
 
-    init(_ links: [NodeLink]) { (self.links, ids) = (links, links.map(\.member)) }
+    init(_ links: [NodeLink]) {
+        self.links = links
+        ids = links.map(\.member)
+    }
 
     /// Keeps the order of `links`, but starts with the owner in the client's process and then
     /// those in its zone.

@@ -104,7 +104,8 @@ private final class GrepExecution: AsyncIteratorProtocol {
     func next(isolation actor: isolated (any Actor)?) async throws -> GrepEvent? {
         while true {
             if Task.isCancelled, next < hits.count || summary != nil {
-                (next, summary) = (hits.count, nil)
+                next = hits.count
+                summary = nil
                 operation.take()?.end(CancellationError())
                 close()
                 throw CancellationError()
@@ -150,9 +151,12 @@ private final class GrepExecution: AsyncIteratorProtocol {
         guard case .hits(let batch) = try reply.response() else {
             throw GrepvineError.unexpectedResponse
         }
-        (hits, next, summary) = (batch.hits, 0, batch.summary)
+        hits = batch.hits
+        next = 0
+        summary = batch.summary
         guard batch.summary == nil else {
-            (state, stream) = (.ended, nil)
+            state = .ended
+            stream = nil
             return
         }
         stream = (batch.stream, reply.connection)

@@ -203,7 +203,8 @@ extension Job {
         let (code, cause): (GrepvineError.Code, String)
         if state != .completed {
             let detail = errors.last.map { ": \($0.message)" } ?? ""
-            (code, cause) = (.unavailable, "job \(id) has ended as \(state.rawValue)\(detail)")
+            code = .unavailable
+            cause = "job \(id) has ended as \(state.rawValue)\(detail)"
         } else if counts.rejected > 0 {
             code = .permissionDenied
             cause = "\(counts.rejected.counted("key")) could not be deleted"

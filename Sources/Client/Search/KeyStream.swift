@@ -10,7 +10,8 @@ struct KeyStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIteratorP
     init(_ keyspace: GrepvineKeyspace<ID, Value>, _ query: GrepQuery) {
         var query = query
         query.maxReplyBytes = 16 << 20
-        (self.keyspace, pager) = (keyspace, KeyPager(query))
+        self.keyspace = keyspace
+        pager = KeyPager(query)
     }
 
     func makeAsyncIterator() -> Self { self }
@@ -29,7 +30,8 @@ struct KeyStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIteratorP
             try Task.checkCancellation()
             return page.removeFirst()
         } catch {
-            (pager, page) = (nil, [])
+            pager = nil
+            page = []
             throw error
         }
     }
@@ -48,7 +50,8 @@ struct ValueStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIterato
     init(_ keyspace: GrepvineKeyspace<ID, Value>, _ query: GrepQuery) {
         var search = query
         if search.output != .keysWithoutMatch { search.output = .keys }
-        (self.keyspace, ids) = (keyspace, KeyStream(keyspace, search))
+        self.keyspace = keyspace
+        ids = KeyStream(keyspace, search)
         // A negative limit is left to the search, which refuses it.
         remaining = query.limit.flatMap { $0 < 0 ? nil : $0 } ?? .max
     }
@@ -75,7 +78,8 @@ struct ValueStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIterato
             let (id, key, entry) = page.removeFirst()
             return (id, try keyspace.codec.value(of: entry, at: key))
         } catch {
-            (remaining, page) = (0, [])
+            remaining = 0
+            page = []
             throw error
         }
     }

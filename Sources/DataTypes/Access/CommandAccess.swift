@@ -45,7 +45,9 @@ package struct CommandAccess: Sendable {
         ) {
             var categories = categories.union(traits.contains(.fast) ? .fast : .slow)
             if traits.contains(.dangerous) { categories.insert(.dangerous) }
-            (rule, self.traits, self.reach) = (CommandRule(name, categories), traits, reach)
+            rule = CommandRule(name, categories)
+            self.traits = traits
+            self.reach = reach
         }
 
         /// Whether the front end writes a call to the audit log.
@@ -62,7 +64,9 @@ package struct CommandAccess: Sendable {
     private let keyAccess: KeyRights
 
     init(_ command: Form, _ groups: [Subcommands], keys: KeySpec, rights: KeyRights) {
-        (self.command, self.keys, keyAccess) = (command, keys, rights)
+        self.command = command
+        self.keys = keys
+        keyAccess = rights
         for group in groups {
             for name in group.names.split(separator: " ") {
                 subcommands[String(name)] = Form(
@@ -165,7 +169,10 @@ package struct Subcommands {
         _ names: String, _ categories: CommandCategories, traits: CommandTraits = [],
         reach: CommandAccess.Reach? = nil
     ) {
-        (self.names, self.categories, self.traits, self.reach) = (names, categories, traits, reach)
+        self.names = names
+        self.categories = categories
+        self.traits = traits
+        self.reach = reach
     }
 }
 

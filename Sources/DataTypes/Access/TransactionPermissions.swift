@@ -8,7 +8,8 @@ package struct TransactionPermissions: Hashable, Sendable {
     /// Returns nil if the user has all rights, so that nothing needs to be checked.
     package init?(user: String, rights: Permissions) {
         guard !rights.isUnrestricted else { return nil }
-        (self.user, self.rights) = (user, rights)
+        self.user = user
+        self.rights = rights
     }
 
     package static func == (left: Self, right: Self) -> Bool {

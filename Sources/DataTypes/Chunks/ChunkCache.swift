@@ -100,7 +100,9 @@ struct CollectionContext: Sendable {
     let keepsRemovedLines: Bool
 
     init(_ value: StoredValue?, _ context: AtomicCommand.Context) {
-        (chunks, now, maxLoadSize) = (value?.chunks, context.now, context.maxLoadSize)
+        chunks = value?.chunks
+        now = context.now
+        maxLoadSize = context.maxLoadSize
         // Without chunks, the limit applies to the whole collection instead.
         maxElementSize = context.allowsChunks ? context.maxValueSize : .max
         chunkSize = context.allowsChunks ? context.chunkSize : nil

@@ -124,11 +124,14 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     private func parts(of ranks: Range<Int>) -> [(index: Int, ranks: Range<Int>)] {
         guard !ranks.isEmpty else { return [] }
         var (index, first) = locate(ranks.lowerBound)
-        var (parts, remaining) = ([(index: Int, ranks: Range<Int>)](), ranks.count)
+        var parts = [(index: Int, ranks: Range<Int>)]()
+        var remaining = ranks.count
         while remaining > 0 {
             let count = min(remaining, chunks[index].elements - first)
             parts.append((index, first..<first + count))
-            (index, first, remaining) = (index + 1, 0, remaining - count)
+            index += 1
+            first = 0
+            remaining -= count
         }
         return parts
     }
@@ -217,17 +220,23 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     func elements(at ranks: [Int], _ cache: ChunkCache?) throws(CommandFailure)
         -> [CollectionElement]
     {
-        var (found, loaded) = ([Int: CollectionElement](), LoadedChunks(cache))
-        var (text, offset) = ([UInt8](), 0)
+        var found = [Int: CollectionElement]()
+        var loaded = LoadedChunks(cache)
+        var text = [UInt8]()
+        var offset = 0
         // The rank of the line at `offset`, and that of the first element after `text`.
-        var (next, end) = (0, 0)
+        var next = 0
+        var end = 0
         for rank in Set(ranks).sorted() {
             if rank >= end {
                 let (index, inner) = locate(rank)
-                (text, offset, next) = (self.text(index, &loaded), 0, rank - inner)
+                text = self.text(index, &loaded)
+                offset = 0
+                next = rank - inner
                 end = next + chunks[index].elements
             }
-            (offset, next) = (Codec.end(ofFirst: rank - next, in: text, from: offset), rank)
+            offset = Codec.end(ofFirst: rank - next, in: text, from: offset)
+            next = rank
             found[rank] = Codec.element(text[Codec.line(at: offset, in: text)])
         }
         try loaded.requireLoaded()
@@ -239,7 +248,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// Makes a stored chunk unstored, for a change that follows.
     mutating func open(_ index: Int, _ cache: ChunkCache?) throws(CommandFailure) {
         guard index < chunks.count, !isNew(index) else { return }
-        let (text, patch) = (try text(index, cache), patch(index))
+        let text = try text(index, cache)
+        let patch = patch(index)
         guard !text.isEmpty else { throw .corruptChunks }
         set(index, to: text)
         if Position.allowsPatches { unstored[chunks[index].slot].patch = patch }
@@ -259,10 +269,13 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         guard range.upperBound <= chunks[index].bytes else { throw .corruptChunks }
         let slot = chunks[index].slot
         let removed = Codec.count(Codec.lineFeed, in: unstored[slot].text, range)
-        let (added, growth) = (Codec.count(lines) - removed, lines.count - range.count)
+        let added = Codec.count(lines) - removed
+        let growth = lines.count - range.count
         unstored[slot].text.replaceSubrange(range, with: lines)
-        (chunks[index].elements, elements) = (chunks[index].elements + added, elements + added)
-        (chunks[index].bytes, bytes) = (chunks[index].bytes + growth, bytes + growth)
+        chunks[index].elements += added
+        elements += added
+        chunks[index].bytes += growth
+        bytes += growth
         guard chunks[index].bytes > 0 else { return removeChunks(index..<index + 1) }
         let text = unstored[slot].text
         if added < 0 { Position.adjust(&unstored[slot].bound, toChunk: text) }
@@ -355,12 +368,14 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
             elements: Codec.count(new.text), bytes: new.text.count,
             slot: slot < 0 ? unstored.count : slot)
         if slot < 0 { unstored.append(new) } else { unstored[slot] = new }
-        (elements, bytes) = (elements + chunk.elements, bytes + chunk.bytes)
+        elements = elements + chunk.elements
+        bytes = bytes + chunk.bytes
         return chunk
     }
 
     private mutating func subtract(_ chunk: Chunk) {
-        (elements, bytes) = (elements - chunk.elements, bytes - chunk.bytes)
+        elements = elements - chunk.elements
+        bytes = bytes - chunk.bytes
         if chunk.slot >= 0 { unstored[chunk.slot].text = [] }
     }
 
@@ -378,7 +393,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         }
         let old = unstored[chunks[index].slot]
         let text = Position.hasOrderedLines ? old.text : Self.sorted(old.text)
-        var (parts, start, bound) = ([UnstoredChunk](), 0, old.bound)
+        var parts = [UnstoredChunk]()
+        var start = 0
+        var bound = old.bound
         while start < text.count {
             let limit =
                 start + size < text.count ? Codec.start(ofLineAt: start + size, in: text) : nil
@@ -387,9 +404,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
             while end < text.count {
                 let previous = Codec.start(ofLineAt: end - 1, in: text)..<end
                 let line = Codec.line(at: end, in: text)
-                let (last, first) = (
-                    Position(line: previous, in: text), Position(line: line, in: text)
-                )
+                let last = Position(line: previous, in: text)
+                let first = Position(line: line, in: text)
                 next = first.shortened(above: last).encoded
                 // Elements whose names have the same hash must stay in the same chunk.
                 guard !Position.hasOrderedLines, first == last else { break }
@@ -398,7 +414,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
             let origin = Position.hasOrderedLines ? old.origin : nil
             parts.append(
                 UnstoredChunk(text: Array(text[start..<end]), bound: bound, origin: origin))
-            (start, bound) = (end, next)
+            start = end
+            bound = next
         }
         replaceChunk(index, with: parts)
     }
@@ -445,7 +462,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
             patches += record[unchanged.patches]
             unchanged = (chunk.line, chunk.patch)
             guard chunk.slot >= 0 else { continue }
-            let (new, patchStart) = (unstored[chunk.slot], patches.count)
+            let new = unstored[chunk.slot]
+            let patchStart = patches.count
             new.patch?.write(to: &patches)
             text.append(Codec.tab)
             text += new.patch == nil ? new.name : new.origin ?? []
@@ -476,7 +494,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         if count < limit { chunks.reserveCapacity(count) }
         while offset < limit, chunks.count < count {
             if Position.allowsPatches, text[offset] != Codec.tab { break }
-            let (lineStart, end) = (offset, text.lineFeedOffset(from: offset))
+            let lineStart = offset
+            let end = text.lineFeedOffset(from: offset)
             guard end < limit, text[offset] == Codec.tab else { return nil }
             offset += 1
             while offset < end, text[offset] != Codec.tab { offset += 1 }
@@ -490,7 +509,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
                 Chunk(
                     elements: elements, bytes: bytes, line: lineStart..<end + 1,
                     boundStart: min(offset + 1, end), patch: 0..<patch))
-            (self.elements, self.bytes) = (self.elements + elements, self.bytes + bytes)
+            self.elements += elements
+            self.bytes += bytes
             offset = end + 1
         }
         guard count == .max || chunks.count == count else { return nil }

@@ -47,12 +47,14 @@ struct ChunkPatch: Equatable, Sendable {
         var text: [UInt8] = []
         // The spare capacity is for the change that usually follows.
         text.reserveCapacity(chunk.count + lines.count + Self.maxSize)
-        var (inChunk, inLines) = (0, 0)
+        var inChunk = 0
+        var inLines = 0
         for edit in edits {
             let end = inChunk + edit.added.lowerBound - text.count
             text += chunk[inChunk..<end]
             text += lines[inLines..<inLines + edit.added.count]
-            (inChunk, inLines) = (end + edit.removed, inLines + edit.added.count)
+            inChunk = end + edit.removed
+            inLines += edit.added.count
         }
         text += chunk[inChunk...]
         return text
@@ -104,10 +106,15 @@ struct ChunkPatch: Equatable, Sendable {
         let first = edits.prefix { $0.added.upperBound < range.lowerBound }.count
         let end = edits.prefix { $0.added.lowerBound <= range.upperBound }.count
         let start = edits[..<first].reduce(0) { $0 + $1.added.count }
-        var (lower, upper, wasAdded, wasRemoved) = (range.lowerBound, range.upperBound, 0, 0)
+        var lower = range.lowerBound
+        var upper = range.upperBound
+        var wasAdded = 0
+        var wasRemoved = 0
         for edit in edits[first..<end] {
-            (lower, upper) = (min(lower, edit.added.lowerBound), max(upper, edit.added.upperBound))
-            (wasAdded, wasRemoved) = (wasAdded + edit.added.count, wasRemoved + edit.removed)
+            lower = min(lower, edit.added.lowerBound)
+            upper = max(upper, edit.added.upperBound)
+            wasAdded += edit.added.count
+            wasRemoved += edit.removed
         }
         for index in end..<edits.count {
             let added = edits[index].added
@@ -143,14 +150,17 @@ struct ChunkPatch: Equatable, Sendable {
     init?(_ encoded: ArraySlice<UInt8>) {
         guard !encoded.isEmpty else { return }
         guard let end = encoded.firstIndex(of: Codec.lineFeed) else { return nil }
-        var (index, offset, addedBytes) = (encoded.startIndex, 0, 0)
+        var index = encoded.startIndex
+        var offset = 0
+        var addedBytes = 0
         func number() -> Int? {
             let start = index
             var number = 0
             while index < end, encoded[index] != Self.space {
                 let digit = Int(encoded[index] &- 48)
                 guard digit <= 9, index - start < 10 else { return nil }
-                (number, index) = (number * 10 + digit, index + 1)
+                number = number * 10 + digit
+                index += 1
             }
             defer { index += 1 }
             return index > start ? number : nil
@@ -161,7 +171,8 @@ struct ChunkPatch: Equatable, Sendable {
                 return nil
             }
             edits.append(Edit(added: offset + kept..<offset + kept + added, removed: removed))
-            (offset, addedBytes) = (offset + kept + added, addedBytes + added)
+            offset = offset + kept + added
+            addedBytes += added
         }
         lines = Array(encoded[(end + 1)...])
         guard lines.count == addedBytes else { return nil }

@@ -38,7 +38,8 @@ package struct ChunkedWrite {
         else { return nil }
         let versionHash = FastHash.fold(version.clock.rawValue, version.origin)
         namePrefix = Array(String(versionHash, radix: 36).utf8) + [UInt8(ascii: ".")]
-        (self.value, self.key) = (value, key)
+        self.value = value
+        self.key = key
         var context = AtomicCommand.Context.inspection
         context.chunkSize = size
         let root: [UInt8]? =

@@ -96,7 +96,8 @@ package struct CollectionTextLayout {
     /// `cursor`: as many as fit into `maxBytes`, but at least `minCount`.
     package func range(from cursor: Int, maxBytes: Int, minCount: Int) -> Range<Int> {
         let start = min(cursor, parts.count)
-        var (end, remaining) = (start, maxBytes)
+        var end = start
+        var remaining = maxBytes
         let limit = min(parts.count, start + Self.maxPartsPerPage)
         while end < limit, parts[end].size <= remaining || end - start < minCount {
             remaining -= max(0, min(parts[end].size, remaining))

@@ -30,7 +30,8 @@ package struct CollectionUpload: Sendable {
 
     /// - Parameter partSize: The size of a part in bytes, which only a single element can exceed.
     package init(_ value: StoredValue, to key: GrepvineKey, partSize: Int) {
-        (type, expiry) = (value.contentType, value.expiry)
+        type = value.contentType
+        expiry = value.expiry
         let text = value.bytes
         var slices = AtomicCommand.Context.allowsChunks(key) ? Self.split(text, to: partSize) : []
         if slices.count > 1, type == .hash || type == .set {
@@ -60,11 +61,13 @@ package struct CollectionUpload: Sendable {
 
     private static func split(_ text: [UInt8], to size: Int) -> [ArraySlice<UInt8>] {
         var slices: [ArraySlice<UInt8>] = []
-        var (start, elements) = (0, 0)
+        var start = 0
+        var elements = 0
         for line in CollectionTextCodec.lineRanges(in: text) {
             if elements > 0, line.upperBound - start > size || elements == maxElementsPerPart {
                 slices.append(text[start..<line.lowerBound])
-                (start, elements) = (line.lowerBound, 0)
+                start = line.lowerBound
+                elements = 0
             }
             elements += 1
         }
@@ -126,7 +129,8 @@ extension StoredValue {
         _ text: [UInt8], _ action: CollectionUpload.Action, _ command: AtomicCommand.Context
     ) throws(CommandFailure) -> StoredValue? {
         guard (action == .append) == (contentType.unchunked != .sortedSet) else { throw .syntax }
-        var (value, context): (StoredValue?, _) = (self, AtomicCommand.Context.inspection)
+        var value: StoredValue? = self
+        var context = AtomicCommand.Context.inspection
         context.chunkSize = command.chunkSize
         switch contentType.unchunked {
         case .stream: return StoredValue(bytes + text, contentType)

@@ -28,7 +28,8 @@ extension StoredValue {
 
     private func inheritsExcess(from old: StoredValue, _ context: AtomicCommand.Context) -> Bool {
         guard (try? old.checkSize(context)) == nil else { return false }
-        let (text, oldText) = (bytes, old.bytes)
+        let text = bytes
+        let oldText = old.bytes
         guard contentType.isCollection else { return text.hasSameBytes(as: oldText) }
         guard context.allowsChunks, contentType.unchunked != .stream || text.count <= oldText.count
         else { return false }
@@ -61,7 +62,8 @@ extension StoredValue {
             return try Self.checkElements(in: text, context)
         }
         // The root record holds the groups and their consumers together with the newest entry.
-        var (metadata, longest) = (0, 0)
+        var metadata = 0
+        var longest = 0
         for line in CollectionTextCodec.lineRanges(in: text) {
             if text[line].first == UInt8(ascii: "@"), line.count > 1,
                 !(48...57).contains(text[line.lowerBound + 1])

@@ -87,7 +87,8 @@ enum CollectionTextCodec {
     private static func element(in text: ArraySlice<UInt8>, at index: inout Int)
         -> CollectionElement
     {
-        var (element, number) = (CollectionElement([]), 0)
+        var element = CollectionElement([])
+        var number = 0
         while true {
             let part = column(in: text, at: &index)
             switch number {
@@ -97,7 +98,8 @@ enum CollectionTextCodec {
             default: break
             }
             let isLast = index == text.endIndex || text[index] == lineFeed
-            (index, number) = (index + 1, number + 1)
+            index += 1
+            number += 1
             if isLast { return element }
         }
     }
@@ -132,7 +134,9 @@ extension AtomicCommand {
             guard let cursor = UInt64(exactly: try arguments.integer(1)) else {
                 throw .error("ERR invalid cursor")
             }
-            var (glob, count, hasValues): ([UInt8]?, Int, Bool) = (nil, 10, type != .set)
+            var glob: [UInt8]? = nil
+            var count: Int = 10
+            var hasValues: Bool = type != .set
             var reader = OptionReader(arguments, from: 2)
             while let option = try reader.next() {
                 switch option {

@@ -20,14 +20,16 @@ package enum CollectionListing: Sendable {
     /// Returns the number of elements; nil if the text has to be decoded.
     package func elementCount(in text: Span<UInt8>) -> Int? {
         let tabsPerLine = self == .members ? 0 : 1
-        var (lines, tabs) = (0, 0)
+        var lines = 0
+        var tabs = 0
         for index in text.indices {
             switch text[index] {
             case CollectionTextCodec.backslash: return nil
             case CollectionTextCodec.tab: tabs += 1
             case CollectionTextCodec.lineFeed:
                 guard tabs == tabsPerLine else { return nil }
-                (lines, tabs) = (lines + 1, 0)
+                lines += 1
+                tabs = 0
             default: break
             }
         }

@@ -38,7 +38,8 @@ extension CollectionTextCodec {
 
     /// Returns the offset at which the last `count` lines begin.
     static func start(ofLast count: Int, in lines: [UInt8]) -> Int {
-        var (start, remaining) = (lines.count, count)
+        var start = lines.count
+        var remaining = count
         while remaining > 0, start > 0 {
             start = self.start(ofLineAt: start - 1, in: lines)
             remaining -= 1
@@ -61,7 +62,8 @@ extension CollectionTextCodec {
     /// lines must be sorted.
     static func firstLine(in lines: [UInt8], skipping isBefore: (ArraySlice<UInt8>) -> Bool) -> Int
     {
-        var (low, high) = (0, lines.count)
+        var low = 0
+        var high = lines.count
         while low < high {
             let line = line(at: start(ofLineAt: (low + high) / 2, in: lines), in: lines)
             if isBefore(lines[line.dropLast()]) {

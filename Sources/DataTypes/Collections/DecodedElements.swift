@@ -32,9 +32,11 @@ package struct DecodedElements {
     /// - Parameter time: If given, hash fields that have expired by then are left out.
     package init(_ lines: [UInt8], of type: GrepvineContentType, at time: GrepvineTime? = nil) {
         text.reserveCapacity(lines.count)
-        var (offset, line) = (0, 0)
+        var offset = 0
+        var line = 0
         while offset < lines.count {
-            let (start, firstColumn) = (text.count, columns.count)
+            let start = text.count
+            let firstColumn = columns.count
             var end = offset
             let expiry = appendElement(of: lines, at: &end, type)
             var isKept = type != .stream || lines[offset] != UInt8(ascii: "@")
@@ -48,7 +50,8 @@ package struct DecodedElements {
             } else {
                 text.removeLast(text.count - start)
             }
-            (offset, line) = (end + 1, line + 1)
+            offset = end + 1
+            line += 1
         }
     }
 
@@ -118,8 +121,10 @@ package struct DecodedElements {
     private static func appendColumn(
         of lines: [UInt8], at index: inout Int, to text: inout [UInt8]
     ) -> Range<Int> {
-        let (first, count) = (text.count, lines.count)
-        var (start, end) = (index, index)
+        let first = text.count
+        let count = lines.count
+        var start = index
+        var end = index
         while end < count {
             let byte = lines[end]
             if byte == tab || byte == lineFeed { break }

@@ -26,12 +26,14 @@ struct TableValue: Sendable {
     init(_ value: StoredValue?, _ type: GrepvineContentType, _ context: AtomicCommand.Context)
         throws(CommandFailure)
     {
-        (self.type, self.context) = (type, CollectionContext(value, context))
+        self.type = type
+        self.context = CollectionContext(value, context)
         guard let value else { return }
         guard value.contentType.unchunked == type else { throw .wrongType }
         isChunked = value.contentType.isChunked
         if case .table(let table)? = value.parsed {
-            (byName, byScore) = (table.byName, table.byScore)
+            byName = table.byName
+            byScore = table.byScore
             hasDroppedFields = table.hasDroppedFields
             if table.context.now == context.now { return }
         } else if isChunked {
@@ -44,7 +46,8 @@ struct TableValue: Sendable {
         // A small hash counts only its live fields. Reading it does not rewrite it.
         guard !isChunked, type == .hash else { return }
         try removeExpiredFields(near: [[]])
-        (hasDroppedFields, isModified) = (hasDroppedFields || isModified, false)
+        hasDroppedFields = hasDroppedFields || isModified
+        isModified = false
     }
 
     /// Opens a collection for changes in place. The caller must call `store`, even after an error.
@@ -56,7 +59,8 @@ struct TableValue: Sendable {
     {
         try self.init(value, type, context)
         value?.parsed = nil
-        (isModified, hasDroppedFields) = (hasDroppedFields, false)
+        isModified = hasDroppedFields
+        hasDroppedFields = false
     }
 
     /// Stores the collection, and keeps the key's expiry. An empty collection deletes the key.
@@ -145,10 +149,13 @@ struct TableValue: Sendable {
     {
         guard isChunked else { return (try elements(0..<self.count), NameHashSortKey(number: 0)) }
         let first = byName.index(of: start)
-        var (end, expected, size) = (first, 0, 0)
+        var end = first
+        var expected = 0
+        var size = 0
         while end < byName.chunks.count, expected < max(1, count), size <= context.maxLoadSize {
             expected += byName.chunks[end].elements
-            (size, end) = (size + byName.chunks[end].bytes, end + 1)
+            size += byName.chunks[end].bytes
+            end += 1
         }
         try byName.prepare(first..<end, context.chunks)
         var found: [CollectionElement] = []
@@ -330,7 +337,8 @@ struct TableValue: Sendable {
         guard !ranks.isEmpty else { return }
         var removed: [CollectionElement] = []
         if ranks.count == count {
-            (byName, isChunked) = (ChunkIndex(), false)
+            byName = ChunkIndex()
+            isChunked = false
         } else if isChunked {
             try read(ranks, maxLoadSize: .max) { Codec.decode($0, into: &removed) }
             try byName.prepare(removed.map { chunk(of: $0.name) }, context.chunks)
@@ -444,7 +452,8 @@ struct TableValue: Sendable {
         guard start <= text.count, Self.paddedSize(ofRoot: start) == text.count else {
             throw .corruptChunks
         }
-        (byName, byScore) = (names, scores)
+        byName = names
+        byScore = scores
     }
 
     /// The text of the root record. New chunks have empty names.

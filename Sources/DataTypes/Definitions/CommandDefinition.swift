@@ -69,10 +69,18 @@ package final class CommandDefinition: Sendable {
         partReader: AtomicCommand.PartReader? = nil, handler: AtomicCommand.Handler?,
         transactionHandler: TransactionContext.Handler?
     ) {
-        (self.name, self.arity, self.group, self.summary) = (name, arity, group, summary)
-        (self.keys, isWrite, self.blocking) = (keys, write, blocking)
-        (id, self.route, self.work) = (CommandID(name), route, work)
-        (self.handler, self.transactionHandler) = (handler, transactionHandler)
+        self.name = name
+        self.arity = arity
+        self.group = group
+        self.summary = summary
+        self.keys = keys
+        isWrite = write
+        self.blocking = blocking
+        id = CommandID(name)
+        self.route = route
+        self.work = work
+        self.handler = handler
+        self.transactionHandler = transactionHandler
         collection = handler == nil ? nil : Self.collections[group]
         let isInPlace = write && collection != nil && collection != .stream
         self.partReader = partReader

@@ -74,7 +74,8 @@ extension AtomicCommand {
             access: .write, removeElements(.hash)),
         .writes("hincrby", 4, "hash", "Increments a hash field by an integer.", traits: .fast) {
             (value, arguments, context) throws(CommandFailure) in
-            let (name, step) = (try arguments.copy(1), try arguments.integer(2))
+            let name = try arguments.copy(1)
+            let step = try arguments.integer(2)
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             let old = try hash.element(name)
@@ -203,7 +204,8 @@ extension AtomicCommand {
     ) throws(CommandFailure) -> CommandReply {
         var hash = try TableValue(taking: &value, .hash, context)
         defer { hash.store(in: &value) }
-        var (changed, positions) = ([CollectionElement](), [GrepvineKey: Int]())
+        var changed = [CollectionElement]()
+        var positions = [GrepvineKey: Int]()
         let replies = try hash.elements(named: names).map { found -> CommandReply in
             guard let found else { return .integer(-2) }
             let position = positions[GrepvineKey(found.name)] ?? changed.count

@@ -10,7 +10,9 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
-            var (condition, keepsTTL, expiry): (String?, Bool, GrepvineTime?) = (nil, false, nil)
+            var condition: String? = nil
+            var keepsTTL: Bool = false
+            var expiry: GrepvineTime? = nil
             var reader = OptionReader(arguments, from: 1)
             while try arguments.option(reader.index) != "FIELDS" {
                 let option = try reader.keyword()

@@ -51,7 +51,8 @@ extension StoredValue {
         if let expiry, expiry <= time { return nil }
         guard contentType == .hash else { return self }
         let text = bytes
-        var (kept, start) = ([UInt8](), 0)
+        var kept = [UInt8]()
+        var start = 0
         for (line, expiry) in CollectionTextCodec.expiringLines(in: text) where expiry <= time {
             kept += text[start..<line.lowerBound]
             start = line.upperBound

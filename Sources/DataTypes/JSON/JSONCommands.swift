@@ -40,7 +40,8 @@ enum JSONCommands {
         (value, arguments, context) throws(CommandFailure) in
         let document = try AtomicCommand.stringValue(value)?.bytes
         let limit = min(maxPaths, maxScannedBytes / max(1, document?.count ?? 0))
-        var (layout, texts) = (JSONExcerpt.Layout(), [[UInt8]]())
+        var layout = JSONExcerpt.Layout()
+        var texts = [[UInt8]]()
         var reader = OptionReader(arguments, from: 1)
         while let option = try reader.next() {
             switch option {
@@ -70,9 +71,11 @@ enum JSONCommands {
         (transaction, arguments) throws(CommandFailure) in
         let path = try JSONPathArgument(
             try arguments.copy(arguments.count - 1), transaction.context)
-        let (keys, limit) = (arguments.copies(from: 1).dropLast(), transaction.context.maxReplySize)
+        let keys = arguments.copies(from: 1).dropLast()
+        let limit = transaction.context.maxReplySize
         try transaction.prepare(keys.map { GrepvineKey($0) })
-        var (replies, size) = ([CommandReply](repeating: .null, count: keys.count), 0)
+        var replies = [CommandReply](repeating: .null, count: keys.count)
+        var size = 0
         for (index, key) in keys.enumerated() {
             guard let value = try transaction.stored(key), !value.contentType.isCollection else {
                 continue
@@ -82,7 +85,10 @@ enum JSONCommands {
             }
             do throws(SchemaViolation) {
                 let text = try excerpt(of: value.bytes, at: [path], JSONExcerpt.Layout())
-                if let text { (replies[index], size) = (.bytes(text), size + text.count) }
+                if let text {
+                    replies[index] = .bytes(text)
+                    size += text.count
+                }
             } catch {
                 guard error.kind == .invalidJSON else { throw CommandFailure(error) }
             }
@@ -97,7 +103,8 @@ enum JSONCommands {
         of document: [UInt8], at paths: [JSONPathArgument], _ layout: JSONExcerpt.Layout
     ) throws(SchemaViolation) -> [UInt8]? {
         let isLegacy = paths.allSatisfy(\.isLegacy)
-        var (excerpt, seen) = (JSONExcerpt(of: document), Set<[UInt8]>())
+        var excerpt = JSONExcerpt(of: document)
+        var seen = Set<[UInt8]>()
         for path in paths where seen.insert(Array(path.text.utf8)).inserted {
             if paths.count > 1 {
                 let name = JSONWriter.quoted(path.text)
@@ -133,7 +140,8 @@ enum JSONCommands {
     private static let merge: AtomicCommand.Handler = {
         (value, arguments, context) throws(CommandFailure) in
         let query = try JSONPathArgument(try arguments.copy(1), context).query
-        let (text, found) = (try arguments.copy(2), try select(query, in: value))
+        let text = try arguments.copy(2)
+        let found = try select(query, in: value)
         let patch: JSONEditor.Edit
         do throws(SchemaViolation) { patch = .merge(try MergePatch(text)) } catch {
             throw CommandFailure(error)

@@ -132,7 +132,8 @@ extension AtomicCommand {
         guard arguments.count > 1 else { return reply(stored) }
         let option = try arguments.option(1)
         // As in SET, the option may be repeated, and only its last argument is read.
-        let (count, width) = (arguments.count, option == "PERSIST" ? 1 : 2)
+        let count = arguments.count
+        let width = option == "PERSIST" ? 1 : 2
         for index in stride(from: 1, to: count, by: width) {
             guard index + width <= count, try arguments.option(index) == option else {
                 throw .syntax

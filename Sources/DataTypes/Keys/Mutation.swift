@@ -20,7 +20,9 @@ package struct Mutation {
     }
 
     // No command table has these names, so neither a script nor a batch can run them.
-    fileprivate static let (setName, deleteName, expireName) = (".set", ".delete", ".expire")
+    fileprivate static let setName = ".set"
+    fileprivate static let deleteName = ".delete"
+    fileprivate static let expireName = ".expire"
     fileprivate static let ids = (
         set: CommandID(setName), delete: CommandID(deleteName), expire: CommandID(expireName)
     )
@@ -32,7 +34,9 @@ package struct Mutation {
     package init(
         _ change: Change, _ expiration: GrepvineExpiration = .never, level: GrepvineConsistency
     ) {
-        (self.change, self.expiration, self.level) = (change, expiration, level)
+        self.change = change
+        self.expiration = expiration
+        self.level = level
     }
 
     /// Whether the record that is written does not depend on the one that it replaces.
@@ -43,7 +47,8 @@ package struct Mutation {
         var effect: Effect = value == nil ? [] : .existed
         switch change {
         case .set(let bytes, let type):
-            (value, effect) = (StoredValue(Array(bytes), type, expiry: expiry), .existed)
+            value = StoredValue(Array(bytes), type, expiry: expiry)
+            effect = .existed
         case .delete: value = nil
         case .expire:
             guard value != nil, expiry != nil || value?.expiry != nil else { return effect }

@@ -88,7 +88,8 @@ extension TransactionContext {
             elements = Array(limit.count < 0 ? rest : rest.prefix(limit.count))
         }
         let maxSize = transaction.context.maxReplySize
-        var (replies, size): ([CommandReply], Int) = ([], 0)
+        var replies: [CommandReply] = []
+        var size: Int = 0
         for element in elements {
             if options.gets.isEmpty { replies.append(.bytes(element)) }
             for pattern in options.gets {
@@ -142,7 +143,8 @@ extension TransactionContext {
     ) -> (key: [UInt8], field: [UInt8]?) {
         guard let position = pattern.firstIndex(of: star) else { return (pattern, nil) }
         let rest = pattern[(position + 1)...]
-        let (dash, angle) = (UInt8(ascii: "-"), UInt8(ascii: ">"))
+        let dash = UInt8(ascii: "-")
+        let angle = UInt8(ascii: ">")
         let split = rest.indices.dropLast(2).first { rest[$0] == dash && rest[$0 + 1] == angle }
         var key: [UInt8] = []
         key.reserveCapacity(pattern.count + element.count)

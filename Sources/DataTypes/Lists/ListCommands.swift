@@ -134,7 +134,9 @@ extension AtomicCommand {
     private static let findPositions: Handler = {
         (value, arguments, context) throws(CommandFailure) in
         let list = try ListValue(value, context)
-        var (rank, count, maxLength): (Int, Int?, Int) = (1, nil, 0)
+        var rank: Int = 1
+        var count: Int? = nil
+        var maxLength: Int = 0
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let number = try arguments.count(index + 1)
             switch try arguments.option(index) {

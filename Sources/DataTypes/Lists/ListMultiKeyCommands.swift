@@ -62,7 +62,8 @@ extension TransactionContext {
                 takesSides
                 ? [try arguments.option(3), try arguments.option(4)] : ["RIGHT", "LEFT"]
             guard sides.allSatisfy({ $0 == "LEFT" || $0 == "RIGHT" }) else { throw .syntax }
-            let (source, target) = (try arguments.copy(1), try arguments.copy(2))
+            let source = try arguments.copy(1)
+            let target = try arguments.copy(2)
             let pop = sides[0] == "LEFT" ? "lpop" : "rpop"
             let push = sides[1] == "LEFT" ? "lpush" : "rpush"
             // Check that both keys are lists before modifying either.

@@ -77,19 +77,23 @@ struct ListValue: Sendable {
     func matches(
         of element: [UInt8], fromHead: Bool, limit: Int, maxLength: Int = .max
     ) throws(CommandFailure) -> [Match] {
-        var (found, visited) = ([Match](), 0)
+        var found = [Match]()
+        var visited = 0
         for step in index.chunks.indices {
             guard found.count < limit, visited < maxLength else { break }
             let chunk = fromHead ? step : index.chunks.count - 1 - step
-            let (text, size) = (try index.text(chunk, context.chunks), index.chunks[chunk].elements)
-            var (matches, offset) = ([Match](), 0)
+            let text = try index.text(chunk, context.chunks)
+            let size = index.chunks[chunk].elements
+            var matches = [Match]()
+            var offset = 0
             var rank = fromHead ? visited : count - visited - size
             while !fromHead || found.count + matches.count < limit,
                 let line = Codec.line(of: element, in: text, from: offset)
             {
                 rank += Codec.count(Codec.lineFeed, in: text, offset..<line.lowerBound)
                 matches.append(Match(index: rank, chunk: chunk, line: line))
-                (rank, offset) = (rank + 1, line.upperBound)
+                rank += 1
+                offset = line.upperBound
             }
             found += fromHead ? matches : matches.reversed()
             visited += size
@@ -207,7 +211,8 @@ struct ListValue: Sendable {
 
     /// The contents of a root record.
     struct Root {
-        var (head, tail): ([UInt8], [UInt8]) = ([], [])
+        var head: [UInt8] = []
+        var tail: [UInt8] = []
         var middle: ChunkIndex<NoSortKey>
 
         /// Separates the unstored chunks at both ends from the others.
@@ -225,7 +230,8 @@ struct ListValue: Sendable {
         }
 
         var text: [UInt8] {
-            var (lines, text) = ([UInt8](), [UInt8]())
+            var lines = [UInt8]()
+            var text = [UInt8]()
             middle.write(to: &lines)
             text.reserveCapacity(lines.count + head.count + tail.count + 64)
             for size in [lines.count, head.count, middle.elements, middle.bytes] {
@@ -248,7 +254,8 @@ struct ListValue: Sendable {
         }
         if index.chunks.count == 1, index.isNew(0) {
             let start = tailStart(root.head)
-            (root.head, root.tail) = (Array(root.head[..<start]), Array(root.head[start...]))
+            root.tail = Array(root.head[start...])
+            root.head = Array(root.head[..<start])
         }
         if root.head.count > size + size / 4 {
             let line = Codec.line(at: Codec.start(ofLineAt: size / 4, in: root.head), in: root.head)

@@ -32,7 +32,8 @@ extension AtomicCommand {
         (value, arguments, context) throws(CommandFailure) in
         let ttl = try arguments.integer(1)
         guard ttl >= 0 else { throw .error("ERR Invalid TTL value, must be >= 0") }
-        var (isReplacing, isAbsolute) = (false, false)
+        var isReplacing = false
+        var isAbsolute = false
         var reader = OptionReader(arguments, from: 3)
         while let option = try reader.next() {
             switch option {

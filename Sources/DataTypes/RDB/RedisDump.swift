@@ -337,7 +337,8 @@ extension RedisDump {
             stream.maxDeletedID = deleted
         }
         guard let groups = length() else { return nil }
-        var (names, size) = (Set<[UInt8]>(), stream.lines.count)
+        var names = Set<[UInt8]>()
+        var size = stream.lines.count
         for _ in 0..<groups {
             guard let group = group(kind, size: &size), names.insert(group.name).inserted else {
                 return nil
@@ -409,7 +410,8 @@ extension RedisDump {
     /// consumer with the empty name, under which Redis's XPENDING lists them too.
     private mutating func consumers(_ kind: ObjectType) -> [Consumer]? {
         guard let count = length() else { return nil }
-        var (consumers, names) = ([Consumer](), Set<[UInt8]>())
+        var consumers = [Consumer]()
+        var names = Set<[UInt8]>()
         for _ in 0..<count {
             guard let name = string(), names.insert(name).inserted, let seenTime = time(),
                 !kind.includes(.streamWithActiveTimes) || time() != nil, let pending = ids()
@@ -479,7 +481,8 @@ private struct StreamNode {
     private var sharedNames: ArraySlice<[UInt8]> = []
 
     init?(_ parts: ArraySlice<[UInt8]>, base: StreamID) {
-        (self.parts, self.base) = (parts, base)
+        self.parts = parts
+        self.base = base
         guard integer() != nil, integer() != nil, let count = integer(), let names = take(count),
             integer() == 0
         else { return nil }

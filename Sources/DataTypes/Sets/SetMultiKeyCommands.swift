@@ -14,7 +14,8 @@ struct SetOperationOptions {
     var onlySets = false
 
     init(_ keys: some Sequence<[UInt8]>, onlySets: Bool) {
-        (self.keys, self.onlySets) = (Array(keys), onlySets)
+        self.keys = Array(keys)
+        self.onlySets = onlySets
         weights = self.keys.map { _ in 1 }
     }
 
@@ -120,7 +121,8 @@ extension TransactionContext {
         }
         guard operation != .union else {
             for set in sets { try countInputs(max(1, set.count, set.bytes / 64)) }
-            var (members, positions) = ([ScoredMember](), [GrepvineKey: Int]())
+            var members = [ScoredMember]()
+            var positions = [GrepvineKey: Int]()
             for (input, set) in sets.enumerated() {
                 for var member in try set.members(0..<set.count) {
                     member.score = weighted(member.score, input)

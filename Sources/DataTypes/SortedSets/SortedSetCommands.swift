@@ -59,7 +59,8 @@ enum MemberRange {
         let (low, high) = isReversed ? (2, 1) : (1, 2)
         switch kind {
         case .rank:
-            let (start, stop) = (try arguments.integer(low), try arguments.integer(high))
+            let start = try arguments.integer(low)
+            let stop = try arguments.integer(high)
             self = isReversed ? .ranks(~start, ~stop) : .ranks(start, stop)
         case .score:
             self = try .between(
@@ -91,7 +92,8 @@ enum MemberRange {
         case (UInt8(ascii: "-"), 1): return { _ in false }
         case (UInt8(ascii: "+"), 1): return { _ in true }
         case (UInt8(ascii: "["), _), (UInt8(ascii: "("), _):
-            let (limit, isOpen) = (Array(text.dropFirst()), text[0] == UInt8(ascii: "("))
+            let limit = Array(text.dropFirst())
+            let isOpen = text[0] == UInt8(ascii: "(")
             return { line in
                 let name = CollectionTextCodec.element(line).name
                 return name == limit ? isUpper != isOpen : name.lexicographicallyPrecedes(limit)
@@ -207,11 +209,11 @@ extension AtomicCommand {
         defer { set.store(in: &value) }
         let stored = try set.elements(named: command.pairs.lazy.map { $0.member })
         var changes: [(new: ScoredMember, old: Double?)] = []
-        var (positions, tally) = ([GrepvineKey: Int](), ZAddArguments.Tally())
+        var positions = [GrepvineKey: Int]()
+        var tally = ZAddArguments.Tally()
         for (pair, element) in zip(command.pairs, stored) {
-            let (old, position) = (
-                element.map { ScoredMember($0).score }, positions[GrepvineKey(pair.member)]
-            )
+            let old = element.map { ScoredMember($0).score }
+            let position = positions[GrepvineKey(pair.member)]
             let current = position.map { changes[$0].new.score } ?? old
             guard let score = try command.score(of: pair, after: current, &tally) else { continue }
             if let position {

@@ -110,12 +110,15 @@ extension StreamValue {
         through last: StreamID = .highest, limit: Int = .max,
         where isIncluded: (PendingEntry) -> Bool = { _ in true }
     ) throws(CommandFailure) -> [PendingEntry] {
-        var (first, last, limit) = (first, last, limit)
+        var first = first
+        var last = last
+        var limit = limit
         if let consumer {
             guard let owner = groups[group].consumers.first(where: { $0.name == consumer }),
                 let range = owner.pendingRange
             else { return [] }
-            (first, last) = (max(first, range.lowerBound), min(last, range.upperBound))
+            first = max(first, range.lowerBound)
+            last = min(last, range.upperBound)
             limit = min(limit, owner.pendingCount)
         }
         guard first <= last else { return [] }

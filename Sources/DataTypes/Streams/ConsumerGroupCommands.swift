@@ -103,7 +103,8 @@ extension AtomicCommand {
     private static let claim: Handler = { (value, arguments, context) throws(CommandFailure) in
         var stream = try StreamValue(value)
         let position = try groupIndex(arguments.copy(1), of: stream, arguments.name)
-        let (consumer, idle) = (try arguments.copy(2), try arguments.integer(3))
+        let consumer = try arguments.copy(2)
+        let idle = try arguments.integer(3)
         let now = context.now.milliseconds
         var index = 4
         var ids: [StreamID] = []
@@ -111,8 +112,10 @@ extension AtomicCommand {
             ids.append(id)
             index += 1
         }
-        var (time, count): (Int64, Int64?) = (now, nil)
-        var (isForced, isJustID) = (false, false)
+        var time: Int64 = now
+        var count: Int64? = nil
+        var isForced = false
+        var isJustID = false
         var reader = OptionReader(arguments, from: index)
         while let option = try reader.next() {
             switch option {
@@ -131,7 +134,8 @@ extension AtomicCommand {
         try stream.prepare(ids)
         var loaded = LoadedChunks(stream.loadedChunks.known)
         var pending = try stream.groups[position].pending.entries(withIDs: ids, &loaded)
-        var (claimed, deletedIDs): ([StreamValue.Entry], [StreamID]) = ([], [])
+        var claimed: [StreamValue.Entry] = []
+        var deletedIDs: [StreamID] = []
         for id in ids {
             guard let entry = try stream.entry(id) else {
                 deletedIDs.append(id)
@@ -155,9 +159,11 @@ extension AtomicCommand {
     private static let autoClaim: Handler = { (value, arguments, context) throws(CommandFailure) in
         var stream = try StreamValue(value)
         let position = try groupIndex(arguments.copy(1), of: stream, arguments.name)
-        let (consumer, idle) = (try arguments.copy(2), try arguments.integer(3))
+        let consumer = try arguments.copy(2)
+        let idle = try arguments.integer(3)
         let range = try StreamIDRange(arguments.copy(4), Array("+".utf8))
-        var (limit, isJustID) = (100, false)
+        var limit = 100
+        var isJustID = false
         var reader = OptionReader(arguments, from: 5)
         while let option = try reader.next() {
             switch option {
@@ -174,7 +180,8 @@ extension AtomicCommand {
         let candidates = try stream.pendingEntries(
             inGroup: position, from: range.first, limit: attempts + 1)
         let old = candidates.prefix(attempts).filter { now - $0.deliveryTime >= idle }.prefix(limit)
-        var (claimed, deletedIDs): ([StreamValue.Entry], [StreamID]) = ([], [])
+        var claimed: [StreamValue.Entry] = []
+        var deletedIDs: [StreamID] = []
         var delivered: [PendingEntry] = []
         try stream.prepare(old.map(\.id))
         for pending in old {

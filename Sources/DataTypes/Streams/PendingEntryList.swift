@@ -8,8 +8,10 @@ struct PendingEntry: Equatable, Sendable {
     let deliveryCount: Int64
 
     init(_ id: StreamID, to consumer: [UInt8], at time: Int64, count: Int64 = 1) {
-        (self.id, self.consumer) = (id, consumer)
-        (deliveryTime, deliveryCount) = (StreamValue.clamped(time), StreamValue.clamped(count))
+        self.id = id
+        self.consumer = consumer
+        deliveryTime = StreamValue.clamped(time)
+        deliveryCount = StreamValue.clamped(count)
     }
 
     /// Decodes a pending entry. Returns nil if the element is malformed.
@@ -95,7 +97,8 @@ struct PendingEntryList: Equatable, Sendable {
         in range: ClosedRange<StreamID>, limit: Int, _ loaded: inout LoadedChunks,
         where isIncluded: (PendingEntry) -> Bool
     ) throws(CommandFailure) -> [PendingEntry] {
-        let (first, last) = (part(of: range.lowerBound), part(of: range.upperBound))
+        let first = part(of: range.lowerBound)
+        let last = part(of: range.upperBound)
         var found: [PendingEntry] = []
         for part in stride(from: first, through: last, by: 1) where found.count < limit {
             let text = text(of: part, &loaded)
@@ -158,7 +161,8 @@ struct PendingEntryList: Equatable, Sendable {
     private static func applying(
         _ changes: [Change], to old: [UInt8], replaced: inout [PendingEntry]
     ) -> [UInt8] {
-        var (new, copied) = ([UInt8](), 0)
+        var new = [UInt8]()
+        var copied = 0
         for change in changes {
             let start = max(copied, StreamValue.offset(notBelow: change.id, in: old))
             new += old[copied..<start]

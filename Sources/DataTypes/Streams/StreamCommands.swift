@@ -254,7 +254,8 @@ struct StreamIDRange {
         guard let highest = isBelow ? high.previous : high else {
             throw .error("ERR invalid end ID for the interval")
         }
-        (self.first, self.last) = (lowest, highest)
+        self.first = lowest
+        self.last = highest
     }
 
     private static func end(

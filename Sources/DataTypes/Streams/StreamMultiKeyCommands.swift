@@ -143,7 +143,8 @@ extension TransactionContext {
             inGroup: group, of: consumer, from: first, limit: limit)
         try AtomicCommand.requireFitsInReply(pending)
         try stream.prepare(pending.map(\.id))
-        var (replies, delivered): ([CommandReply], [PendingEntry]) = ([], [])
+        var replies: [CommandReply] = []
+        var delivered: [PendingEntry] = []
         for old in pending {
             let entry = try stream.entry(old.id)
             replies.append(entry?.reply ?? .array([.bytes(old.id.text), .null]))
@@ -178,9 +179,9 @@ extension TransactionContext {
 
     private static let manageGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
-        let (subcommand, key, name) = (
-            try arguments.option(1), try arguments.copy(2), try arguments.copy(3)
-        )
+        let subcommand = try arguments.option(1)
+        let key = try arguments.copy(2)
+        let name = try arguments.copy(3)
         var value = try transaction.parsed(key)
         let createsStream = try parseGroupOptions(of: subcommand, arguments)
         guard value != nil || createsStream else {
@@ -276,7 +277,8 @@ extension TransactionContext {
         // Streams have no radix tree here, so the radix tree fields are derived from the number of
         // chunks.
         let blocks = stream.chunkIndex.chunks.count + (stream.lines.isEmpty ? 0 : 1)
-        let (first, last) = (try stream.earliest, try stream.latest)
+        let first = try stream.earliest
+        let last = try stream.latest
         let fields: [CommandReply] = [
             .text("length"), .count(stream.count), .text("radix-tree-keys"), .count(blocks),
             .text("radix-tree-nodes"), .count(blocks + 1), .text("last-generated-id"),

@@ -38,7 +38,10 @@ struct StreamID: Hashable, Comparable, Sendable {
         self = StreamID(text) ?? .lowest
     }
 
-    init(time: UInt64, sequence: UInt64) { (self.time, self.sequence) = (time, sequence) }
+    init(time: UInt64, sequence: UInt64) {
+        self.time = time
+        self.sequence = sequence
+    }
 
     var text: [UInt8] {
         var text: [UInt8] = []
@@ -308,7 +311,8 @@ extension StreamValue {
         stream.lines = (0...lastPart).flatMap { self.text(of: $0, &loadedChunks) }
         for group in groups.indices { stream.groups[group].pending.reassemble(&loadedChunks) }
         try loadedChunks.requireLoaded()
-        (stream.chunkIndex, stream.trimmedInFirstChunk) = (ChunkIndex(), 0)
+        stream.chunkIndex = ChunkIndex()
+        stream.trimmedInFirstChunk = 0
         return stream
     }
 
@@ -370,7 +374,9 @@ extension StreamValue {
         // `expected` estimates the entries in chunks that are not loaded, so that only enough
         // chunks for `limit` are requested. The first chunk visited does not count, because it may
         // have no entry in the range.
-        var (found, expected, bytes) = ([Entry](), 0, 0)
+        var found = [Entry]()
+        var expected = 0
+        var bytes = 0
         for part in reversed ? Array(parts.reversed()) : Array(parts)
         where found.count + expected < limit {
             bytes += part < lastPart ? chunkIndex.chunks[part].bytes : lines.count

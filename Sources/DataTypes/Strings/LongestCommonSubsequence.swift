@@ -60,7 +60,8 @@ struct LongestCommonSubsequence {
                 "ERR the strings are too long for LCS: the limit for the product of"
                     + " their lengths is \(Self.maxCells)")
         }
-        (self.first, self.second) = (first, second)
+        self.first = first
+        self.second = second
         lengths = Array(repeating: 0, count: cells)
         let width = second.count + 1
         for row in 0..<first.count {
@@ -81,11 +82,13 @@ struct LongestCommonSubsequence {
         // them.
         var text: [UInt8] = []
         var matches: [Match] = []
-        var (row, column) = (first.count, second.count)
+        var row = first.count
+        var column = second.count
         let width = second.count + 1
         while row > 0, column > 0 {
             if first[row - 1] == second[column - 1] {
-                (row, column) = (row - 1, column - 1)
+                row -= 1
+                column -= 1
                 text.append(first[row])
                 let isAdjacent =
                     matches.last?.first == row + 1 && matches.last?.second == column + 1

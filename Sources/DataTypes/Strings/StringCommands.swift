@@ -278,7 +278,8 @@ extension AtomicCommand {
     }
 
     private static let setRange: Handler = { (value, arguments, context) throws(CommandFailure) in
-        let (offset, replacement) = (try arguments.integer(1), try arguments[2])
+        let offset = try arguments.integer(1)
+        let replacement = try arguments[2]
         guard offset >= 0 else { throw .error("ERR offset is out of range") }
         var stored = try stringValue(value) ?? StoredValue([])
         guard !replacement.isEmpty else { return .count(stored.bytes.count) }

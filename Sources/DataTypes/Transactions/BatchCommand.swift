@@ -38,7 +38,8 @@ extension AtomicCommand {
     /// Runs several commands on one key atomically. The reply is null if the condition fails.
     static let batchHandler: Handler = {
         (value, arguments, context) throws(CommandFailure) in
-        let (batch, hasValue) = (AtomicCommand(arguments.all), value != nil)
+        let batch = AtomicCommand(arguments.all)
+        let hasValue = value != nil
         guard let condition = batch.condition else { throw .syntax }
         let holds =
             switch condition {

@@ -41,7 +41,9 @@ package struct RunMeter: Sendable {
     /// Renews the limits on time and replies for the next transaction of a group.
     mutating func beginTransaction(time: Duration) {
         maxNanoseconds = nanoseconds + time.wholeNanoseconds
-        (earlierFootprint, replySize, replyFootprint) = (replyBytes, 0, 0)
+        earlierFootprint = replyBytes
+        replySize = 0
+        replyFootprint = 0
         _ = spend(40)
     }
 

@@ -100,8 +100,11 @@ package struct TransactionContext: Sendable {
         database: Int = 0,
         isReadOnly: Bool = false, _ context: AtomicCommand.Context
     ) {
-        (inputs, self.listings, self.context) = (values, listings, context)
-        (self.database, self.isReadOnly) = (database, isReadOnly)
+        inputs = values
+        self.listings = listings
+        self.context = context
+        self.database = database
+        self.isReadOnly = isReadOnly
         // Most inputs of a large transaction may be chunks, which get no entries.
         entries.reserveCapacity(min(values.count, 256))
         accessed.reserveCapacity(min(values.count, 256))
@@ -130,8 +133,10 @@ package struct TransactionContext: Sendable {
                 entries[position].effects.insert(.overwritten)
             }
         }
-        (database, isReadOnly) = (transaction.database, transaction.isReadOnly)
-        (permissions, context.microseconds) = (transaction.permissions, microseconds)
+        database = transaction.database
+        isReadOnly = transaction.isReadOnly
+        permissions = transaction.permissions
+        context.microseconds = microseconds
         meter.beginTransaction(time: time)
     }
 
@@ -419,7 +424,8 @@ package struct TransactionContext: Sendable {
         throws(CommandFailure)
     {
         let position = try position(of: key[...])
-        let (old, existed) = (entries[position].value, hasValue(at: position))
+        let old = entries[position].value
+        let existed = hasValue(at: position)
         try value?.checkSize(context.on(GrepvineKey(key)), replacing: isCopy ? value : old)
         willChange(position)
         entries[position].value = value
@@ -487,7 +493,8 @@ extension TransactionContext {
         for key in keys {
             guard let value = try parsed(key) else { continue }
             // Bitmaps are combined with vector instructions.
-            let (size, unit) = (ValueSize(of: value), value.contentType.isCollection ? 64 : 1024)
+            let size = ValueSize(of: value)
+            let unit = value.contentType.isCollection ? 64 : 1024
             try countInputs(max(minCount, size.elements, size.bytes / unit))
         }
     }

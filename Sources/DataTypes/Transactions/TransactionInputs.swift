@@ -11,7 +11,8 @@ package struct TransactionInputs: Sendable {
         _ others: [GrepvineKey: StoredValue?] = [:], keys: OrderedKeySet = OrderedKeySet(),
         values: [StoredValue?] = []
     ) {
-        (self.keys, self.values) = (keys, values)
+        self.keys = keys
+        self.values = values
         for (key, value) in others { set(key, to: value) }
     }
 

@@ -5,7 +5,10 @@ package struct Credentials: Hashable, Sendable, CustomStringConvertible, CustomR
     /// A password or a token.
     package var secret: [UInt8]
 
-    package init(user: String? = nil, secret: [UInt8]) { (self.user, self.secret) = (user, secret) }
+    package init(user: String? = nil, secret: [UInt8]) {
+        self.user = user
+        self.secret = secret
+    }
 
     /// The text with which every token starts. The ID, an underscore and the secret follow.
     package static let tokenPrefix = "gvt_"
@@ -62,7 +65,10 @@ package struct AccessReport: Hashable, Sendable, Codable {
         package var comment: String
 
         package init(name: String, rules: String, expiry: GrepvineTime?, comment: String) {
-            (self.name, self.rules, self.expiry, self.comment) = (name, rules, expiry, comment)
+            self.name = name
+            self.rules = rules
+            self.expiry = expiry
+            self.comment = comment
         }
     }
 

@@ -37,7 +37,10 @@ package struct PasswordHash: Hashable, Sendable {
     package let salt: [UInt8]
     package let hash: [UInt8]
 
-    package init(salt: [UInt8], hash: [UInt8]) { (self.salt, self.hash) = (salt, hash) }
+    package init(salt: [UInt8], hash: [UInt8]) {
+        self.salt = salt
+        self.hash = hash
+    }
 
     /// The hash without its salt, which identifies the password but cannot be used to guess it.
     package var fingerprint: String { hash.hexadecimal }
@@ -74,7 +77,9 @@ package struct Account: Hashable, Sendable {
     /// The `default` user until it is changed: as in Redis, it has all rights and no password.
     package static let initialDefault = {
         var user = Account(name: defaultName)
-        (user.isEnabled, user.acceptsAnyPassword, user.selectors) = (true, true, [.unrestricted])
+        user.isEnabled = true
+        user.acceptsAnyPassword = true
+        user.selectors = [.unrestricted]
         return user
     }()
 
@@ -98,13 +103,20 @@ package struct Account: Hashable, Sendable {
         switch rule.lowercasedKeyword {
         case "on": isEnabled = true
         case "off": isEnabled = false
-        case "nopass": (acceptsAnyPassword, passwords) = (true, [])
-        case "resetpass": (acceptsAnyPassword, passwords) = (false, [])
+        case "nopass":
+            acceptsAnyPassword = true
+            passwords = []
+        case "resetpass":
+            acceptsAnyPassword = false
+            passwords = []
         case "clearselectors": selectors = [selectors[0]]
         case "sanitize-payload", "skip-sanitize-payload": break
         case "reset":
-            (isEnabled, acceptsAnyPassword, passwords) = (false, false, [])
-            (selectors, limits) = ([Selector()], AccountLimits())
+            isEnabled = false
+            acceptsAnyPassword = false
+            passwords = []
+            selectors = [Selector()]
+            limits = AccountLimits()
         case _ where rule.utf8.first == UInt8(ascii: "("):
             guard rule.utf8.last == UInt8(ascii: ")") else {
                 throw RuleError(rule, "Unmatched parenthesis in a selector")
@@ -121,7 +133,8 @@ package struct Account: Hashable, Sendable {
 
     /// Joins the arguments that together form a selector, such as `(+get` and `~a*)`.
     package static func joiningSelectors(_ arguments: [String]) -> [String] {
-        var (rules, isOpen): ([String], Bool) = ([], false)
+        var rules: [String] = []
+        var isOpen: Bool = false
         for argument in arguments {
             if isOpen { rules[rules.count - 1] += " " + argument } else { rules.append(argument) }
             isOpen =
@@ -156,7 +169,8 @@ extension Account {
             let comment = [UInt8](hexadecimal: lines[3])
         else { return nil }
         self.init(name: name)
-        (self.generation, secretDigest) = (generation, digest)
+        self.generation = generation
+        secretDigest = digest
         expiry = Int64(lines[2]).map(GrepvineTime.init(milliseconds:))
         self.comment = String(decoding: comment, as: UTF8.self)
         var fields = lines[4].split(separator: " ").map { [UInt8](hexadecimal: $0) }[...]

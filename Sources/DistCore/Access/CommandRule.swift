@@ -52,7 +52,8 @@ package struct CommandRule: Hashable, Sendable {
     package let categories: CommandCategories
 
     package init(_ name: String, _ categories: CommandCategories) {
-        (self.name, self.categories) = (name, categories)
+        self.name = name
+        self.categories = categories
     }
 
     // The command table is in a higher module. `RedisPermissionTests` compares it with these rules.

@@ -9,7 +9,9 @@ package struct ConnectionOrigin: Hashable, Sendable {
     package init(
         address: String, isEncrypted: Bool = false, certificate: CertificateIdentity? = nil
     ) {
-        (self.address, self.isEncrypted, self.certificate) = (address, isEncrypted, certificate)
+        self.address = address
+        self.isEncrypted = isEncrypted
+        self.certificate = certificate
     }
 
     /// The address without its port.

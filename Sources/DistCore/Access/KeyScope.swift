@@ -6,7 +6,8 @@ package struct KeyScope: Hashable, Sendable {
         package let databases: DatabaseSet
 
         package init(pattern: KeyPattern, databases: DatabaseSet) {
-            (self.pattern, self.databases) = (pattern, databases)
+            self.pattern = pattern
+            self.databases = databases
         }
     }
 

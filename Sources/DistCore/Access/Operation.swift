@@ -27,7 +27,9 @@ package struct Operation: Sendable {
     package init(
         _ rule: CommandRule, database: Int? = nil, keys: [(key: [UInt8], access: KeyAccess)] = []
     ) {
-        (self.rule, self.database, self.keys) = (rule, database, keys)
+        self.rule = rule
+        self.database = database
+        self.keys = keys
     }
 }
 

@@ -44,7 +44,8 @@ package struct Selector: Hashable, Sendable {
             case .categories(let categories):
                 if rule.categories.contains(categories) { return grant.isAllowed }
             case .command(let name):
-                let (text, start) = (rule.name.utf8, name.utf8)
+                let text = rule.name.utf8
+                let start = name.utf8
                 guard text.starts(with: start) else { continue }
                 let next = text.dropFirst(start.count).first
                 if next == nil || next == UInt8(ascii: "|") { return grant.isAllowed }
@@ -133,7 +134,8 @@ extension Selector {
     ///
     /// - Parameter isCommand: Tells whether a name is that of a command or subcommand.
     mutating func apply(_ rule: String, isCommand: (String) -> Bool) throws(RuleError) {
-        let (keyword, bytes) = (rule.lowercasedKeyword, Array(rule.utf8))
+        let keyword = rule.lowercasedKeyword
+        let bytes = Array(rule.utf8)
         switch keyword {
         case "allkeys": return try apply("~*", isCommand: isCommand)
         case "allchannels": return try apply("&*", isCommand: isCommand)
@@ -141,8 +143,12 @@ extension Selector {
         case "resetchannels": channels = []
         case "alldbs": databases = .all
         case "resetdbs": databases = []
-        case "allcommands", "+@all": (startsWithAllCommands, commands) = (true, [])
-        case "nocommands", "-@all": (startsWithAllCommands, commands) = (false, [])
+        case "allcommands", "+@all":
+            startsWithAllCommands = true
+            commands = []
+        case "nocommands", "-@all":
+            startsWithAllCommands = false
+            commands = []
         default:
             switch bytes.first.map(Unicode.Scalar.init) {
             case "~": try addKeys(bytes.dropFirst(), .readWrite, rule)

@@ -19,12 +19,12 @@ package struct ByteDelta {
     /// - Returns: nil if the delta would be larger than `maxSize` bytes.
     package init?(from base: RawSpan, to new: RawSpan, maxSize: Int) {
         let suffix = base.commonSuffixLength(with: new)
-        let (old, new) = (
-            base.extracting(droppingLast: suffix), new.extracting(droppingLast: suffix)
-        )
+        let old = base.extracting(droppingLast: suffix)
+        let new = new.extracting(droppingLast: suffix)
         var matcher = LineAligner(budget: 2 * (old.byteCount + new.byteCount))
         // The bytes of `new` before `done` are encoded, and `next` is where the next copy begins.
-        var (done, next): (Int, LineAligner.Offsets?) = (0, (0, 0))
+        var done: Int = 0
+        var next: LineAligner.Offsets? = (0, 0)
         while let (oldStart, newStart) = next {
             let length = old.extracting(oldStart...)
                 .commonPrefixLength(with: new.extracting(newStart...))
@@ -59,7 +59,8 @@ package struct ByteDelta {
     package static func apply(_ delta: RawSpan, to base: RawSpan, into result: inout ByteWriter)
         -> Bool
     {
-        var (offset, baseOffset) = (0, 0)
+        var offset = 0
+        var baseOffset = 0
         while offset < delta.byteCount {
             guard offset + instructionSize <= delta.byteCount else { return false }
             let literalLength = Int(UInt32(littleEndian: delta.loadUInt32(offset)))
@@ -68,9 +69,8 @@ package struct ByteDelta {
             let literalStart = offset + instructionSize
             offset = literalStart + literalLength
             guard offset <= delta.byteCount, baseOffset <= base.byteCount else { return false }
-            let (literal, copy) = (
-                delta.extracting(literalStart..<offset), base.extracting(start..<baseOffset)
-            )
+            let literal = delta.extracting(literalStart..<offset)
+            let copy = base.extracting(start..<baseOffset)
             unsafe literal.withUnsafeBytes { unsafe result.write(raw: $0) }
             unsafe copy.withUnsafeBytes { unsafe result.write(raw: $0) }
         }
@@ -93,7 +93,9 @@ package struct ValueDelta: Hashable, Sendable {
     private static let maxSize = 64 << 10
 
     package init(baseVersion: GrepvineVersion, baseHash: UInt64, encoded: [UInt8]) {
-        (self.baseVersion, self.baseHash, self.encoded) = (baseVersion, baseHash, encoded)
+        self.baseVersion = baseVersion
+        self.baseHash = baseHash
+        self.encoded = encoded
     }
 
     /// Returns nil if the delta would save less than half of the value, or be larger than 64 KiB.

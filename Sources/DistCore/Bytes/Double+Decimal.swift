@@ -24,7 +24,8 @@ extension Double {
         if magnitude < 1e15, let integer = Int64(exactly: self) { return String(integer) }
         if magnitude >= 0.001, magnitude < 1000 { return description }
         let (digits, point) = parts
-        let (last, exponent) = (point - digits.count, point - 1)
+        let last = point - digits.count
+        let exponent = point - 1
         let isShort = last >= 0 ? magnitude < 4e18 : last > -7 || exponent.magnitude < 4
         guard !isShort else { return decimalText }
         let rest = digits.dropFirst()

@@ -5,7 +5,8 @@ extension RawSpan {
 
     /// Returns the number of leading bytes that are equal in both spans.
     func commonPrefixLength(with other: RawSpan) -> Int {
-        let (limit, size) = (min(byteCount, other.byteCount), Self.blockSize)
+        let limit = min(byteCount, other.byteCount)
+        let size = Self.blockSize
         var length = 0
         while length + size <= limit, hasEqualBlock(at: length, in: other, at: length) {
             length += size
@@ -29,7 +30,8 @@ extension RawSpan {
 
     /// Returns the number of trailing bytes that are equal in both spans.
     func commonSuffixLength(with other: RawSpan) -> Int {
-        let (limit, size) = (min(byteCount, other.byteCount), Self.blockSize)
+        let limit = min(byteCount, other.byteCount)
+        let size = Self.blockSize
         var length = 0
         while length + size <= limit,
             hasEqualBlock(

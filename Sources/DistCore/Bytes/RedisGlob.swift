@@ -39,7 +39,10 @@ package enum RedisGlob {
         -> Bool
     {
         let zeros = [UInt64](repeating: 0, count: min(pattern.count, text.count) / 64 + 1)
-        var (state, stars, tokens, p) = (zeros, zeros, [Int](), pattern.startIndex)
+        var state = zeros
+        var stars = zeros
+        var tokens = [Int]()
+        var p = pattern.startIndex
         func setBit(_ bit: Int, _ words: inout [UInt64]) { words[bit / 64] |= 1 << (bit % 64) }
         while p < pattern.endIndex {
             if pattern[p] == UInt8(ascii: "*") {
@@ -65,9 +68,8 @@ package enum RedisGlob {
             }
             var carry: UInt64 = 0
             for (word, mask) in masks[Int(byte)].enumerated() {
-                let (matched, kept): (UInt64, UInt64) = (
-                    state[word] & mask, state[word] & stars[word]
-                )
+                let matched: UInt64 = state[word] & mask
+                let kept: UInt64 = state[word] & stars[word]
                 state[word] = (matched << 1) | carry | kept
                 carry = matched >> 63
             }
@@ -78,7 +80,8 @@ package enum RedisGlob {
 
     /// Returns the error for a simplified pattern that is too slow to match against many names.
     package static func lengthError(_ pattern: [UInt8]) -> String? {
-        let (length, limit) = (pattern.drop { $0 != UInt8(ascii: "*") }.count, 1024)
+        let length = pattern.drop { $0 != UInt8(ascii: "*") }.count
+        let limit = 1024
         guard length > limit else { return nil }
         return "ERR pattern has \(length) bytes from its first *, the limit is \(limit)"
     }
@@ -86,7 +89,8 @@ package enum RedisGlob {
     /// Returns an equivalent pattern without repeated stars, whose long classes have at most 128
     /// ranges. Use it to match a client's pattern against many texts.
     package static func simplified(_ pattern: [UInt8]) -> [UInt8] {
-        var (rest, result) = (pattern[...], [UInt8]())
+        var rest = pattern[...]
+        var result = [UInt8]()
         while let byte = rest.popFirst() {
             result.append(byte)
             if byte == UInt8(ascii: "*") { rest = rest.drop { $0 == byte } }
@@ -117,7 +121,8 @@ package enum RedisGlob {
 
     /// Returns the bytes with which every text that matches the pattern begins.
     package static func literalPrefix(of pattern: [UInt8]) -> [UInt8] {
-        var (rest, prefix) = (pattern[...], [UInt8]())
+        var rest = pattern[...]
+        var prefix = [UInt8]()
         while let byte = rest.popFirst(), !"*?[".utf8.contains(byte) {
             prefix.append(byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte)
         }

@@ -60,7 +60,8 @@ package final class ShapeEncoder: Encoder {
 
         func encode(to encoder: any Encoder) {
             guard let encoder = encoder as? ShapeEncoder else { preconditionFailure("\(encoder)") }
-            (encoder.shape, encoder.parts) = (content.shape, content.parts)
+            encoder.shape = content.shape
+            encoder.parts = content.parts
         }
     }
 

@@ -238,7 +238,8 @@ extension Array: WireValue where Element: WireValue {
 extension Dictionary: WireValue where Key: WireValue, Value: WireValue {
     package func write(to body: inout ByteWriter) {
         body.write(UInt32(count))
-        var (entries, ranges) = (ByteWriter(), [Range<Int>]())
+        var entries = ByteWriter()
+        var ranges = [Range<Int>]()
         for (key, value) in self {
             let start = entries.bytes.count
             key.write(to: &entries)

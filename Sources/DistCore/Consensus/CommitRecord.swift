@@ -48,7 +48,8 @@ package struct CommitRecord: Hashable, Sendable {
     private static let hasDelta: UInt32 = 1 << 31
 
     package init(id: ID, records: [Record], deltas: [GrepvineKey: ValueDelta] = [:]) {
-        (self.id, self.records) = (id, records)
+        self.id = id
+        self.records = records
         for index in records.indices where !deltas.isEmpty {
             guard let delta = deltas[records[index].key] else { continue }
             self.deltas[records[index].key] = delta
@@ -81,7 +82,8 @@ package struct CommitRecord: Hashable, Sendable {
         guard let packed = reader.readUInt64(), let version = reader.readVersion(),
             let id = ID(packed: packed, ballot: version)
         else { return nil }
-        (self.id, records) = (id, [])
+        self.id = id
+        records = []
         while reader.remaining > 0 {
             guard let count = reader.readUInt32(),
                 let stored = reader.read(count: Int(count & ~Self.hasDelta)),

@@ -24,6 +24,7 @@ public struct GrepvineLogger: Sendable {
         isEnabled: @escaping @Sendable (GrepvineLogEvent.Level) -> Bool,
         log: @escaping @Sendable (GrepvineLogEvent) -> Void
     ) {
-        (self.isEnabled, self.log) = (isEnabled, log)
+        self.isEnabled = isEnabled
+        self.log = log
     }
 }

@@ -29,7 +29,8 @@ package enum DatabaseKeyPrefix {
         guard key.byteCount > 4, key[0] == UInt8(ascii: "@"), key[1] == UInt8(ascii: "d"),
             key[2] == UInt8(ascii: "b")
         else { return (0, 0) }
-        var (number, offset) = (0, 3)
+        var number = 0
+        var offset = 3
         while offset < key.byteCount {
             let byte: UInt8 = key[offset]
             offset += 1

@@ -15,7 +15,8 @@ package struct ExpiringHash {
     package init?(_ lines: [UInt8]) {
         guard lines.last == Self.lineFeed else { return nil }
         self.lines = lines
-        var (start, column) = (0, 0)
+        var start = 0
+        var column = 0
         for (index, byte) in lines.enumerated() where byte == Self.tab || byte == Self.lineFeed {
             if column >= 2 {
                 let digits = String(decoding: lines[start..<index], as: UTF8.self)
@@ -23,12 +24,14 @@ package struct ExpiringHash {
                 let time = GrepvineTime(milliseconds: number)
                 keyExpiry = column == 2 ? nil : time
                 if column == 2 {
-                    (lastFieldExpiry, endOfFields) = (max(lastFieldExpiry, time), index)
+                    lastFieldExpiry = max(lastFieldExpiry, time)
+                    endOfFields = index
                 }
             } else if byte == Self.lineFeed {
                 return nil
             }
-            (start, column) = (index + 1, byte == Self.tab ? column + 1 : 0)
+            start = index + 1
+            column = byte == Self.tab ? column + 1 : 0
         }
     }
 

@@ -46,7 +46,8 @@ extension GrepvineTime {
             skip(":"), let minute = number(2, below: 60), skip(":"),
             let second = number(2, below: 61)
         else { return nil }
-        var (nanoseconds, zone): (Int64, Int64) = (0, 0)
+        var nanoseconds: Int64 = 0
+        var zone: Int64 = 0
         if skip(".") {
             var unit: Int64 = 1_000_000_000
             while let digit = number(1, below: 10) {

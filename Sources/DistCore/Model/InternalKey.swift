@@ -83,7 +83,8 @@ package enum InternalKey {
     /// there.
     private static let prefixes: [[UInt8]] = {
         var hashTags = Array(repeating: -1, count: Partition.count)
-        var (missing, number) = (Partition.count, 0)
+        var missing = Partition.count
+        var number = 0
         while missing > 0 {
             let partition = Int(Partition(of: GrepvineKey("\(number)")).number)
             if hashTags[partition] < 0 {

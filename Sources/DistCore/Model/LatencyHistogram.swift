@@ -40,7 +40,8 @@ package struct LatencyHistogram: Hashable, Sendable {
         precondition(resolution == other.resolution, "cannot merge \(other.resolution) buckets")
         if counts.isEmpty { allocate() }
         for index in other.counts.indices { counts[index] += other.counts[index] }
-        (count, sum) = (count + other.count, sum + other.sum)
+        count = count + other.count
+        sum = sum + other.sum
         maxValue = max(maxValue, other.maxValue)
     }
 
@@ -49,7 +50,8 @@ package struct LatencyHistogram: Hashable, Sendable {
     package func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
         var rest = self
         for index in earlier.counts.indices { rest.counts[index] -= earlier.counts[index] }
-        (rest.count, rest.sum) = (count - earlier.count, sum - earlier.sum)
+        rest.count = count - earlier.count
+        rest.sum = sum - earlier.sum
         return rest
     }
 

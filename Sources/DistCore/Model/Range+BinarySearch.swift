@@ -3,7 +3,8 @@ extension Range<Int> {
     /// `isBefore` must be false for all later indexes too.
     @inlinable @inline(__always)
     package func partitionPoint(_ isBefore: (Int) -> Bool) -> Int {
-        var (low, high) = (lowerBound, upperBound)
+        var low = lowerBound
+        var high = upperBound
         while low < high {
             let middle = (low + high) / 2
             if isBefore(middle) { low = middle + 1 } else { high = middle }

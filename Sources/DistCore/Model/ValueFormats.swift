@@ -48,15 +48,17 @@ package enum DurationFormat {
 
     /// Returns nil if `text` is malformed or exceeds `maxDuration`.
     package static func parse(_ text: String) -> Duration? {
-        var (rest, total, lastUnit) = (text, 0.0, Double.infinity)
+        var rest = text
+        var total = 0.0
+        var lastUnit = Double.infinity
         repeat {
             guard let (amount, tail) = splitNumber(rest) else { return nil }
             let unit = tail.prefix { !$0.isNumber }
             // Units must descend, because `1m1m` is more likely a mistake than two minutes.
             guard let seconds = seconds(in: unit), seconds < lastUnit else { return nil }
-            (rest, total, lastUnit) = (
-                String(tail[unit.endIndex...]), total + amount * seconds, seconds
-            )
+            rest = String(tail[unit.endIndex...])
+            total = total + amount * seconds
+            lastUnit = seconds
         } while !rest.isEmpty
         guard total <= Double(maxDuration.components.seconds) else { return nil }
         return .nanoseconds(Int64((total * 1e9).rounded()))

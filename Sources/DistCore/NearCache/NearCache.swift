@@ -63,7 +63,8 @@ package struct NearCache: Sendable {
 
     package var statistics: GrepvineNearCacheStatistics {
         var statistics = counters
-        (statistics.entries, statistics.bytes) = (table.count, table.bytes)
+        statistics.entries = table.count
+        statistics.bytes = table.bytes
         statistics.evictions = table.evictions
         return statistics
     }
@@ -153,7 +154,9 @@ package struct NearCache: Sendable {
         costlyInvariant(
             slot(of: key) == nil, rule: "N1", "a key was cached while its read was in flight")
         var item = NearCacheTable.Item()
-        (item.key, item.hash, item.entry) = (key.bytes, hash(of: key), entry)
+        item.key = key.bytes
+        item.hash = hash(of: key)
+        item.entry = entry
         item.version = entry?.version ?? fill.atLeast
         item.usableUntil = fill.sentAt + maxStaleness
         // The node read its clock after `sentAt`, so the value is never served for too long.

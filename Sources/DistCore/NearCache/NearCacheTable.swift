@@ -129,8 +129,12 @@ struct NearCacheTable: Sendable {
     /// Releases the vacant slots once they are the majority, and keeps the order of eviction.
     private mutating func compactIfSparse() {
         guard count * 2 < slots.count else { return }
-        let (old, start) = (slots, hand)
-        (index, slots, hand, itemBytes) = (SlotIndex(), [], 0, 0)
+        let old = slots
+        let start = hand
+        index = SlotIndex()
+        slots = []
+        hand = 0
+        itemBytes = 0
         for offset in old.indices where !old[(start + offset) % old.count].key.isEmpty {
             place(old[(start + offset) % old.count])
         }

@@ -13,7 +13,8 @@ struct InitialReplicaPlacement {
     init(_ nodes: PlacementNodes, quotas: [Int]) {
         self.nodes = nodes
         let order = nodes.all.indices.sorted { first, second in
-            let (left, right) = (nodes.all[first], nodes.all[second])
+            let left = nodes.all[first]
+            let right = nodes.all[second]
             return (left.zone, left.host, first) < (right.zone, right.host, second)
         }
         sequence = order.flatMap { Array(repeating: UInt16($0), count: quotas[$0]) }

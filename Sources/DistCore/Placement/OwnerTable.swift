@@ -12,7 +12,8 @@ package struct OwnerTable: Hashable, Sendable {
         var offsets: [Int32] = [0]
         for length in lengths { offsets.append(offsets[offsets.count - 1] + Int32(length)) }
         guard Int(offsets[Partition.count]) == indexes.count else { return nil }
-        (self.indexes, self.offsets) = (indexes, offsets)
+        self.indexes = indexes
+        self.offsets = offsets
     }
 
     /// Creates a table whose lists have equal lengths; nil if `indexes` cannot be divided so.

@@ -10,7 +10,8 @@ package struct PartitionMove: Hashable, Sendable {
     package var destination: NodeID?
 
     package init(source: NodeID?, destination: NodeID?) {
-        (self.source, self.destination) = (source, destination)
+        self.source = source
+        self.destination = destination
     }
 }
 
@@ -37,10 +38,14 @@ package struct RebalancePlan: Hashable, Sendable {
         target: OwnerTable, origin: OwnerTable, originReplicas: Int, originWeights: [UInt16],
         originCopies: Int, moveCount: Int, epoch: UInt64, isRollback: Bool
     ) {
-        (self.target, self.origin) = (target, origin)
-        (self.originReplicas, self.originWeights) = (originReplicas, originWeights)
+        self.target = target
+        self.origin = origin
+        self.originReplicas = originReplicas
+        self.originWeights = originWeights
         self.originCopies = originCopies
-        (self.moveCount, self.epoch, self.isRollback) = (moveCount, epoch, isRollback)
+        self.moveCount = moveCount
+        self.epoch = epoch
+        self.isRollback = isRollback
     }
 }
 
@@ -80,7 +85,10 @@ package struct ClusterSettings: Hashable, Sendable {
         rules: [String: String] = [:], digestSecret: SipHash.Key = .zero
     ) {
         self.digestSecret = digestSecret
-        (self.version, self.values, self.accounts, self.rules) = (version, values, accounts, rules)
+        self.version = version
+        self.values = values
+        self.accounts = accounts
+        self.rules = rules
     }
 }
 

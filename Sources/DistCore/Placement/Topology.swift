@@ -29,9 +29,14 @@ package struct Topology: Hashable, Sendable {
         owners: OwnerTable, rebalance: RebalanceState = RebalanceState(),
         settings: ClusterSettings = ClusterSettings()
     ) {
-        (self.cluster, self.clusterID, self.epoch) = (cluster, clusterID, epoch)
-        (self.replicas, self.members, self.owners) = (replicas, members, owners)
-        (self.rebalance, self.settings) = (rebalance, settings)
+        self.cluster = cluster
+        self.clusterID = clusterID
+        self.epoch = epoch
+        self.replicas = replicas
+        self.members = members
+        self.owners = owners
+        self.rebalance = rebalance
+        self.settings = settings
         let lengths = owners.lengths
         ownersPerPartition = Int(lengths.min() ?? 0)
         maxOwnersPerPartition = Int(lengths.max() ?? 0)
@@ -53,7 +58,8 @@ package struct Topology: Hashable, Sendable {
         var copy = self
         copy.settings.digestSecret = .zero
         guard !settings.accounts.isEmpty || settings.rules != rules else { return copy }
-        (copy.settings.accounts, copy.settings.rules) = ([:], rules)
+        copy.settings.accounts = [:]
+        copy.settings.rules = rules
         copy.digest = copy.computeDigest()
         return copy
     }
@@ -274,7 +280,8 @@ extension Topology {
     /// owners have caught up after a removal, or if a move is in its joint phase.
     package func nextMove(of partition: Partition) -> PartitionMove? {
         guard let target = plan?.target, !isJoint(partition) else { return nil }
-        let (current, wanted) = (owners[partition], target[partition])
+        let current = owners[partition]
+        let wanted = target[partition]
         let lacking = wanted.filter { !current.contains($0) }
         guard !lacking.isEmpty || current.count != wanted.count else {
             return rebalance.staleOwners[partition] == nil ? nil : .catchUp

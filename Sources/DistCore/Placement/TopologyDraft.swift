@@ -21,9 +21,12 @@ package struct TopologyDraft {
 
     package init(_ base: Topology) {
         self.base = base
-        (replicas, settings, members) = (base.replicas, base.settings, base.members)
+        replicas = base.replicas
+        settings = base.settings
+        members = base.members
         owners = Partition.all.map(base.establishedOwners)
-        (moves, resets) = (base.rebalance.moves, base.rebalance.resets)
+        moves = base.rebalance.moves
+        resets = base.rebalance.resets
         staleOwners = Partition.all.map(base.maxStaleOwners)
         goal = .unchanged
     }
@@ -69,7 +72,8 @@ package struct TopologyDraft {
     /// Gives up the records of a partition that has lost owners, so that none of the remaining ones
     /// is stale (rule M7).
     package mutating func reset(_ partition: Partition, upTo limit: HybridTimestamp) {
-        (resets[partition], staleOwners[Int(partition.number)]) = (limit, 0)
+        resets[partition] = limit
+        staleOwners[Int(partition.number)] = 0
     }
 
     /// Cancels all moves, and plans towards a balanced placement on the members that stay.
@@ -97,12 +101,15 @@ package struct TopologyDraft {
     package func build(epoch: UInt64? = nil) -> Topology {
         let epoch = epoch ?? base.epoch + 1
         let members = members.sorted { $0.id < $1.id }
-        var (owners, state) = (owners, RebalanceState())
-        (state.moves, state.resets) = (moves, resets)
+        var owners = owners
+        var state = RebalanceState()
+        state.moves = moves
+        state.resets = resets
         state.staleOwners = excessStaleOwners
         state.plan = plan(members, owners: &owners, stale: state.staleOwners, epoch: epoch)
         state.changedAt = Partition.all.map { partition in
-            let (old, new) = (base.establishedOwners(of: partition), owners[Int(partition.number)])
+            let old = base.establishedOwners(of: partition)
+            let new = owners[Int(partition.number)]
             let isSame =
                 moves[partition] == base.move(of: partition) && old.count == new.count
                 && old.allSatisfy(new.contains)
@@ -177,7 +184,8 @@ package struct TopologyDraft {
     /// Converts lists of IDs to a table of indexes. IDs that are not members are left out.
     private static func table(_ lists: [[NodeID]], _ members: [Member]) -> OwnerTable {
         let ids = members.map(\.id)
-        var (indexes, lengths): ([UInt16], [UInt16]) = ([], [])
+        var indexes: [UInt16] = []
+        var lengths: [UInt16] = []
         for list in lists {
             let start = indexes.count
             for id in list {

@@ -22,14 +22,18 @@ package struct LinkHealth {
 
     /// Records a ping or a connection attempt.
     package mutating func recordProbe(at now: Instant) {
-        (silentSince, nextPing) = (silentSince ?? now, now + Self.pingInterval)
+        silentSince = silentSince ?? now
+        nextPing = now + Self.pingInterval
     }
 
     package mutating func recordCall(at now: Instant) {
         nextPing = min(nextPing, now + Self.activePingInterval)
     }
 
-    package mutating func recordInput() { (silentSince, isUnresponsive) = (nil, false) }
+    package mutating func recordInput() {
+        silentSince = nil
+        isUnresponsive = false
+    }
 
     /// Records that a connection or attempt has ended. A hung node stays unresponsive.
     package mutating func recordClose() { if !isUnresponsive { silentSince = nil } }

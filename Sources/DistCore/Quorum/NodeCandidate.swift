@@ -23,8 +23,11 @@ package struct NodeCandidate {
         _ connection: Connection, _ health: LinkHealth, hasFailed: Bool = false, isOwner: Bool,
         isStaying: Bool, isFull: Bool = false
     ) {
-        (self.connection, isHealthy) = (connection, !health.isAvoided && !hasFailed)
-        (self.isOwner, self.isStaying, self.isFull) = (isOwner, isStaying, isFull)
+        self.connection = connection
+        isHealthy = !health.isAvoided && !hasFailed
+        self.isOwner = isOwner
+        self.isStaying = isStaying
+        self.isFull = isFull
     }
 
     /// The order of preference. Every healthy connection comes before a silent owner.

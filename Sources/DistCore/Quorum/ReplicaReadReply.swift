@@ -85,6 +85,9 @@ package struct ReplicaReadReply: Hashable, Sendable {
 
     /// Keeps the reply of an in-sync replica from counting, because its key is locked.
     package mutating func markProvisional() {
-        if !isRecovering { (isRecovering, isProvisional) = (true, true) }
+        if !isRecovering {
+            isRecovering = true
+            isProvisional = true
+        }
     }
 }

@@ -44,7 +44,8 @@ package struct WriteCoordinator: Sendable {
     ) {
         self.owners = owners
         quorum = WriteQuorum(ownerCount: owners.count, rule: rule)
-        (self.level, self.local) = (level, local)
+        self.level = level
+        self.local = local
         self.version = version
         self.kind = kind
         deferredLocalIndex = deferredLocal.flatMap { owners.firstIndex(of: $0) }
@@ -98,9 +99,13 @@ package struct WriteCoordinator: Sendable {
             next.count > 1 && local?.size != 1 ? deferredLocalIndex.map { owners[$0] } : nil
         let departed = owners.count { !next.contains($0) }
         quorum = quorum.rerouted(ownerCount: next.count, rule: rule, departed: departed)
-        (owners, replies, self.local) = (next, Array(repeating: nil, count: next.count), local)
+        owners = next
+        replies = Array(repeating: nil, count: next.count)
+        self.local = local
         deferredLocalIndex = deferred.flatMap(next.firstIndex)
-        (mayHaveBeenApplied, wasRetransmitted, supersedingVersion) = (true, true, nil)
+        mayHaveBeenApplied = true
+        wasRetransmitted = true
+        supersedingVersion = nil
     }
 
     /// Records that another coordinator may have sent this version in the previous epoch.
@@ -433,7 +438,10 @@ package struct WriteCoordinator: Sendable {
 
     /// Counts the replies to a write that is about to succeed, independently of `countedAcks`.
     private func assertLevelIsMet() {
-        var (accepted, stored, passed, inZone) = (0, 0, 0, 0)
+        var accepted = 0
+        var stored = 0
+        var passed = 0
+        var inZone = 0
         for (owner, reply) in zip(owners, replies) {
             guard let reply else { continue }
             if reply == .accepted { accepted += 1 }
@@ -442,7 +450,9 @@ package struct WriteCoordinator: Sendable {
             if reply.isAck, local?.owners.contains(owner) == true { inZone += 1 }
         }
         if kind == .committed {
-            (accepted, stored, passed) = (accepted + passed, stored + passed, 0)
+            accepted += passed
+            stored += passed
+            passed = 0
         }
         invariant(stored > 0, rule: "W1", "no owner has stored \(version)")
         guard level != .one, inZone * 2 <= local?.owners.count ?? 0 else { return }

@@ -6,7 +6,10 @@ struct WriteQuorum: Sendable {
     /// The fewest holders with which a read in an earlier epoch may have returned the version.
     private var earlierSize = Int.max
 
-    init(ownerCount: Int, rule: QuorumRule) { (self.ownerCount, self.rule) = (ownerCount, rule) }
+    init(ownerCount: Int, rule: QuorumRule) {
+        self.ownerCount = ownerCount
+        self.rule = rule
+    }
 
     /// The number of replicas that must accept a write, so that every later quorum has it.
     var size: Int { GrepvineConsistency.quorum.required(of: ownerCount, under: rule) }

@@ -16,7 +16,8 @@ package struct ArgumentVector: RandomAccessCollection, Sendable {
 
     /// Creates a view of an encoding that is known to be valid.
     init(_ storage: [UInt8], at start: Int) {
-        (self.storage, self.start) = (storage, UInt32(start))
+        self.storage = storage
+        self.start = UInt32(start)
         shownCount = UInt32((offset(0) - start) / 4 - 1)
         guard shownCount > 0 else { return }
         let name = offset(0)..<offset(1)

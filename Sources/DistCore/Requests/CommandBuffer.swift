@@ -3,7 +3,8 @@
 package struct CommandBuffer: Sendable {
     private var bytes: [UInt8] = []
     /// The positions of the command that is being written, and of its next offset.
-    private var (start, nextOffset) = (0, 0)
+    private var start = 0
+    private var nextOffset = 0
     package private(set) var count = 0
 
     package init(capacity: Int) { bytes.reserveCapacity(capacity) }
@@ -17,7 +18,8 @@ package struct CommandBuffer: Sendable {
     /// Begins a command with `count` arguments, including its name.
     package mutating func begin(count: Int) {
         self.count += 1
-        (start, nextOffset) = (bytes.count, bytes.count)
+        start = bytes.count
+        nextOffset = bytes.count
         bytes.append(contentsOf: repeatElement(0, count: 4 * (count + 1)))
         writeOffset()
     }
@@ -54,7 +56,8 @@ package struct CommandBuffer: Sendable {
     }
 
     private mutating func writeOffset() {
-        let (offset, position) = (UInt32(bytes.count - start).littleEndian, nextOffset)
+        let offset = UInt32(bytes.count - start).littleEndian
+        let position = nextOffset
         // `begin` has made room for the offset.
         unsafe bytes.withUnsafeMutableBytes {
             unsafe $0.storeBytes(of: offset, toByteOffset: position, as: UInt32.self)

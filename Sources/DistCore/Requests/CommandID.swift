@@ -24,10 +24,12 @@ package struct CommandID: Hashable, Sendable {
             let byte = name[offset]
             let code = (byte &- UInt8(ascii: "a") < 26 ? byte ^ 0x20 : byte) &- UInt8(ascii: " ")
             guard code < 64, offset < Self.maxLength else {
-                (high, low) = (0, 0)
+                high = 0
+                low = 0
                 return
             }
-            (high, low) = (high << 6 | low >> 58, low << 6 | UInt64(code))
+            high = high << 6 | low >> 58
+            low = low << 6 | UInt64(code)
         }
     }
 

@@ -10,7 +10,8 @@ package struct GrepPosition: Hashable, Sendable {
     package var matchingLines: Int
 
     package init(key: GrepvineKey, rank: UInt64 = 0, line: Int = 0, matchingLines: Int = 0) {
-        (self.key, self.rank) = (key, rank)
+        self.key = key
+        self.rank = rank
         self.line = line
         self.matchingLines = matchingLines
     }

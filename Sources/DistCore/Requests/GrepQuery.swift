@@ -181,7 +181,9 @@ public struct GrepQuery: Hashable, Sendable {
     /// including collections and keys with empty or binary values.
     package static func listingKeys(withPrefix prefix: [UInt8] = []) -> GrepQuery {
         var query = GrepQuery("")
-        (query.options.inverted, query.output, query.keyPrefix) = (true, .keysWithoutMatch, prefix)
+        query.options.inverted = true
+        query.output = .keysWithoutMatch
+        query.keyPrefix = prefix
         return query
     }
 }

@@ -8,11 +8,14 @@ package struct KeyRanking: Hashable, Sendable {
         package var type: GrepvineContentType
 
         package init(amount: UInt64 = 0, count: UInt64 = 0, type: GrepvineContentType = .bytes) {
-            (self.amount, self.count, self.type) = (amount, count, type)
+            self.amount = amount
+            self.count = count
+            self.type = type
         }
 
         package mutating func add(_ other: Row) {
-            (amount, count) = (amount &+ other.amount, count &+ other.count)
+            amount = amount &+ other.amount
+            count = count &+ other.count
         }
     }
 
@@ -51,7 +54,8 @@ package struct KeyRanking: Hashable, Sendable {
     package mutating func trim() {
         largest = Self.top(StatisticsQuery.limits.upperBound, of: largest)
         guard prefixes.count > Self.maxPrefixes else { return }
-        (prefixes, isTruncated) = (Self.top(Self.maxPrefixes / 16, of: prefixes), true)
+        prefixes = Self.top(Self.maxPrefixes / 16, of: prefixes)
+        isTruncated = true
     }
 
     package mutating func keepTop(_ limit: Int) {
@@ -78,7 +82,8 @@ extension KeyRanking: WireValue {
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         var ranking = Self()
-        (ranking.requestRate, ranking.isTruncated) = try (body.read(), body.read())
+        ranking.requestRate = try body.read()
+        ranking.isTruncated = try body.read()
         for table in [\Self.hot, \.largest, \.prefixes] {
             for _ in 0..<(try body.read(UInt32.self)) {
                 let length = Int(try body.read(UInt16.self))

@@ -4,5 +4,8 @@ package struct MemoryUse: Hashable, Sendable, Codable {
     package let name: String
     package let bytes: Int
 
-    package init(_ name: String, _ bytes: Int) { (self.name, self.bytes) = (name, bytes) }
+    package init(_ name: String, _ bytes: Int) {
+        self.name = name
+        self.bytes = bytes
+    }
 }

@@ -11,7 +11,8 @@ package struct StatisticsQuery: Hashable, Sendable {
     package static let limits = 1...100
 
     package init(prefix: [UInt8], limit: Int = 0, includesSizes: Bool = true) {
-        (self.prefix, self.includesSizes) = (prefix, includesSizes)
+        self.prefix = prefix
+        self.includesSizes = includesSizes
         self.limit = min(limit, Self.limits.upperBound)
     }
 }
@@ -26,7 +27,9 @@ package struct PrefixStatistics: Hashable, Sendable, Validated {
         package var bytes: UInt64
 
         package init(keys: UInt64 = 0, expiringKeys: UInt64 = 0, bytes: UInt64 = 0) {
-            (self.keys, self.expiringKeys, self.bytes) = (keys, expiringKeys, bytes)
+            self.keys = keys
+            self.expiringKeys = expiringKeys
+            self.bytes = bytes
         }
 
         package mutating func add(_ other: Totals) {

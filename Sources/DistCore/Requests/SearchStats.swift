@@ -33,10 +33,14 @@ package struct SearchStats: Hashable, Sendable {
         precondition(
             fields.count == Self.fieldCount,
             "expected \(Self.fieldCount) counters, got \(fields.count)")
-        (segments, indexedBytes) = (fields[0], fields[1])
-        (blocks, candidateBlocks) = (fields[2], fields[3])
-        (scannedBytes, skippedBytes) = (fields[4], fields[5])
-        (documents, nanoseconds) = (fields[6], fields[7])
+        segments = fields[0]
+        indexedBytes = fields[1]
+        blocks = fields[2]
+        candidateBlocks = fields[3]
+        scannedBytes = fields[4]
+        skippedBytes = fields[5]
+        documents = fields[6]
+        nanoseconds = fields[7]
     }
 
     package static func += (left: inout SearchStats, right: SearchStats) {

@@ -19,8 +19,10 @@ package struct TopologyReport: Hashable, Sendable, Validated {
         package var receivedBytes: Int
 
         package init(name: String, condition: Condition, dataBytes: Int?, receivedBytes: Int) {
-            (self.name, self.condition) = (name, condition)
-            (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
+            self.name = name
+            self.condition = condition
+            self.dataBytes = dataBytes
+            self.receivedBytes = receivedBytes
         }
     }
 
@@ -45,8 +47,10 @@ package struct TopologyReport: Hashable, Sendable, Validated {
         package var reason: String
 
         package init(name: String, address: GrepvineAddress, admission: Admission, reason: String) {
-            (self.name, self.address) = (name, address)
-            (self.admission, self.reason) = (admission, reason)
+            self.name = name
+            self.address = address
+            self.admission = admission
+            self.reason = reason
         }
     }
 
@@ -63,7 +67,8 @@ package struct TopologyReport: Hashable, Sendable, Validated {
         precondition(
             members.count == topology.members.count,
             "\(members.count) states for \(topology.members.count) members")
-        (self.topology, self.members) = (topology, members)
+        self.topology = topology
+        self.members = members
     }
 
     package var isValid: Bool { members.count == topology.members.count }

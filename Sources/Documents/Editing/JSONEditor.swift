@@ -87,7 +87,8 @@ package struct JSONEditor {
     }
 
     private mutating func editMember(of object: Int) throws(SchemaViolation) -> Bool {
-        let (name, offset) = (reader.string, reader.offset)
+        let name = reader.string
+        let offset = reader.offset
         if let last = removedNames[object]?[name], offset < last {
             return skipValue(keeping: false)
         }
@@ -110,7 +111,8 @@ package struct JSONEditor {
         throws(SchemaViolation) -> (end: Int, isEmpty: Bool)
     {
         let token = reader.nextValue()
-        var (end, isEmpty) = (reader.offset, true)
+        var end = reader.offset
+        var isEmpty = true
         guard token == .object || token == .array else { return (end, isEmpty) }
         // A removed item takes the comma before it along, but the first takes the one after it.
         var removedFirst: Int?

@@ -42,7 +42,9 @@ package struct JSONExcerpt {
     package mutating func format(_ layout: Layout) throws(SchemaViolation) {
         let source = text
         text = []
-        var (depth, isInString, isEscaped) = (0, false, false)
+        var depth = 0
+        var isInString = false
+        var isEscaped = false
         var previous: Unicode.Scalar = " "
         for byte in source where isInString || !byte.isJSONWhitespace {
             let character = Unicode.Scalar(byte)
@@ -58,7 +60,8 @@ package struct JSONExcerpt {
                     try append(layout.newline)
                     for _ in 0..<(layout.indent.isEmpty ? 0 : depth) { try append(layout.indent) }
                 }
-                (previous, isInString) = (character, character == "\"")
+                previous = character
+                isInString = character == "\""
             }
             text.append(byte)
         }

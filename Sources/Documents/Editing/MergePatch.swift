@@ -25,7 +25,8 @@ package struct MergePatch {
         while reader.nextMember() {
             count += 1
             guard count <= JSONEditor.maxValues else { throw Self.tooLarge }
-            let (name, quoted) = (reader.string, reader.token)
+            let name = reader.string
+            let quoted = reader.token
             let patch = try MergePatch(from: &reader, count: &count)
             if let position = positions[name] {
                 members[position].patch = patch

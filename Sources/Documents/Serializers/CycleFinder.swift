@@ -11,7 +11,10 @@ struct CycleFinder: ~Copyable {
 
     /// The home of the root.
     static let rootSlot = -1
-    private static let (unvisited, open, acyclic, homeless) = (-2, -3, -4, -5)
+    private static let unvisited = -2
+    private static let open = -3
+    private static let acyclic = -4
+    private static let homeless = -5
 
     /// Returns a container's home, or nil if it leads to no cycle.
     @inline(__always)

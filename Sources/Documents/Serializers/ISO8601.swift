@@ -58,7 +58,8 @@ extension ScratchArray<UInt8> {
     private mutating func appendPair(_ number: Int) {
         guard (0..<100).contains(number) else { return append(decimal: number, minDigits: 2) }
         unsafe append(atMost: 2) { output in
-            unsafe (output[0], output[1]) = (0x30 | UInt8(number / 10), 0x30 | UInt8(number % 10))
+            unsafe output[0] = 0x30 | UInt8(number / 10)
+            unsafe output[1] = 0x30 | UInt8(number % 10)
             return 2
         }
     }

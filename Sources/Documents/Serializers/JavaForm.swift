@@ -100,7 +100,8 @@ enum JavaForm {
             let kind: ValueGraph.Kind = try integer("tag") & 0xff == 3 ? .map : .array
             return try Self.collection(kind, data.objects, 0, 0, in: &graph)
         case .vector:
-            let (elements, count) = try (graph[field("elementData")], integer("elementCount"))
+            let elements = try graph[field("elementData")]
+            let count = try integer("elementCount")
             guard elements.kind == .array, count >= 0 else { throw .malformed }
             return try Self.collection(.array, elements, 0, elements.count - count, in: &graph)
         case .stringBuilder:
@@ -111,16 +112,16 @@ enum JavaForm {
                 String(decoding: units.prefix(block.bigEndian(4)), as: UTF16.self))
         case .bigInteger:
             let isNegative = try integer("signum") < 0
-            let (bytes, start) = (
-                try graph.copyBytes(of: graph[field("magnitude")]), graph.text.count
-            )
+            let bytes = try graph.copyBytes(of: graph[field("magnitude")])
+            let start = graph.text.count
             for byte in bytes.reversed() { graph.text.append(byte) }
             let magnitude = try graph.generated(since: start)
             return try graph.integer(magnitude: magnitude, isNegative: isNegative)
         case .bigDecimal:
             return try Self.decimal(graph[field("intVal")], scale: integer("scale"), in: &graph)
         case .uuid:
-            let (high, low) = try (integer("mostSigBits"), integer("leastSigBits"))
+            let high = try integer("mostSigBits")
+            let low = try integer("leastSigBits")
             return try graph.uuid(
                 UInt128(UInt(bitPattern: high)) << 64 | UInt128(UInt(bitPattern: low)))
         case .date:
@@ -183,10 +184,12 @@ extension JavaForm {
     private static func time(_ input: inout SerializedInput, in graph: inout ValueGraph)
         throws(TranscodingError) -> Value?
     {
-        let (type, start) = (try input.byte(), graph.text.count)
+        let type = try input.byte()
+        let start = graph.text.count
         switch type {
         case 1:  // Duration
-            let (seconds, nanoseconds) = try (input.signed(8), input.signed(4))
+            let seconds = try input.signed(8)
+            let nanoseconds = try input.signed(4)
             return nanoseconds == 0
                 ? .integer(seconds) : .double((Double(seconds) * 1e9 + Double(nanoseconds)) / 1e9)
         case 2:  // Instant

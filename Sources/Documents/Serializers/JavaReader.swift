@@ -113,7 +113,8 @@ struct JavaReader: ValueGraphReader, ~Copyable {
         let isExternalizable = classes[position].isExternalizable
         guard !isExternalizable || classes[position].hasBlockData else { throw .malformed }
         for position in (isExternalizable ? [] : classes[position].ancestors) + [position] {
-            let (descriptor, start) = (classes[position], graph.stack.count)
+            let descriptor = classes[position]
+            let start = graph.stack.count
             try graph.charge(8 + 16 * descriptor.fields.count)
             // A `writeObject` method need not write the fields. That shows if the first is no object.
             let omitsFields =
@@ -175,7 +176,9 @@ struct JavaReader: ValueGraphReader, ~Copyable {
     {
         var name = unsafe SerializedInput(graph.bytes(of: graph[classes[position].name]))
         try name.expect("[")
-        let (type, count, height) = try (name.code(), input.bigEndian(4), graph.stack.count)
+        let type = try name.code()
+        let count = try input.bigEndian(4)
+        let height = graph.stack.count
         guard count <= input.remaining else { throw .malformed }
         if type == "B" { return try .string(input.bytes(count)) }
         if type == "C" { return try readCharacters(count) }
@@ -213,7 +216,8 @@ struct JavaReader: ValueGraphReader, ~Copyable {
         let string = Value.string(try input.bytes(input.bigEndian(lengthSize)))
         let bytes = unsafe graph.bytes(of: string)
         guard unsafe bytes.contains(where: { $0 == 0xc0 || $0 == 0xed }) else { return string }
-        var (rest, units) = (unsafe SerializedInput(bytes), [UInt16]())
+        var rest = unsafe SerializedInput(bytes)
+        var units = [UInt16]()
         while let first = try? rest.byte() {
             let continuations = first < 0x80 ? 0 : first < 0xe0 ? 1 : 2
             var unit = UInt16(first & (continuations == 0 ? 0x7f : 0x3f >> continuations))

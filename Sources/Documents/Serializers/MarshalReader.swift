@@ -94,9 +94,11 @@ struct MarshalReader: ValueGraphReader, ~Copyable {
     /// `@html_safe` marks every fragment of a Rails view.
     @inline(__always)
     private mutating func readVariables(of id: ID, depth: Int) throws(TranscodingError) {
-        let (count, height) = (try readInteger(), graph.stack.count)
+        let count = try readInteger()
+        let height = graph.stack.count
         for _ in 0..<max(0, count) {
-            let (name, value) = try (readSymbol(depth: depth), readValue(depth: depth))
+            let name = try readSymbol(depth: depth)
+            let value = try readValue(depth: depth)
             guard name.count > 1, unsafe graph.bytes(of: name)[0] == UInt8(ascii: "@"),
                 !graph.spells(name, "@html_safe"), !graph.spells(name, "@html_unsafe")
             else { continue }
@@ -170,7 +172,8 @@ struct MarshalReader: ValueGraphReader, ~Copyable {
             return .string(dump.range, as: .opaque)
         }
         // Two words of bit fields, in UTC.
-        let (high, low) = try (fields.littleEndian(4), fields.littleEndian(4))
+        let high = try fields.littleEndian(4)
+        let low = try fields.littleEndian(4)
         let start = graph.text.count
         graph.text.appendDate(1900 + (high >> 14 & 0xffff), 1 + (high >> 10 & 15), high >> 5 & 31)
         graph.text.append(ascii: "T")

@@ -47,7 +47,8 @@ struct MessagePackReader: ValueGraphReader, ~Copyable {
             return try graph.push(readScalar(type, isKey: isKey))
         }
         guard count <= input.remaining else { throw .malformed }
-        let (isMap, height) = (type < 0x90 || type >= 0xde, graph.stack.count)
+        let isMap = type < 0x90 || type >= 0xde
+        let height = graph.stack.count
         for _ in 0..<count {
             if isMap { try pushValue(depth: depth + 1, isKey: true) }
             try pushValue(depth: depth + 1, isKey: false)
@@ -111,7 +112,8 @@ struct MessagePackReader: ValueGraphReader, ~Copyable {
         var nanoseconds = try count == 12 ? input.bigEndian(4) : 0
         var seconds = try input.bigEndian(min(count, 8))
         if count == 8 {
-            (nanoseconds, seconds) = (seconds >> 34 & (1 << 30 - 1), seconds & (1 << 34 - 1))
+            nanoseconds = seconds >> 34 & (1 << 30 - 1)
+            seconds = seconds & (1 << 34 - 1)
         }
         return try graph.timestamp(seconds: seconds, nanoseconds: nanoseconds)
             ?? .string(start..<input.index, as: .binary)

@@ -76,7 +76,8 @@ struct PHPReader: ValueGraphReader, ~Copyable {
 
     /// Returns the height of the stack below the keys and values.
     private mutating func pushMembers(depth: Int) throws(TranscodingError) -> Int {
-        let (count, height) = (try input.decimal(until: ":"), graph.stack.count)
+        let count = try input.decimal(until: ":")
+        let height = graph.stack.count
         guard count >= 0 else { throw .malformed }
         try input.expect("{")
         for _ in 0..<count {

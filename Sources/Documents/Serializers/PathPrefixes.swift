@@ -16,9 +16,13 @@ package final class PathPrefixes: Sendable {
     /// Returns nil if the paths need the whole document, or have too many steps. A path ends before
     /// its first descendant step.
     package init?(_ paths: [[JSONPath.Step]]) {
-        var (operands, names) = ([Range<Int>](), [UInt8]())
-        var (initials, finals): (UInt64, UInt64) = (0, 0)
-        var (onName, onIndex, onAny): (UInt64, UInt64, UInt64) = (0, 0, 0)
+        var operands = [Range<Int>]()
+        var names = [UInt8]()
+        var initials: UInt64 = 0
+        var finals: UInt64 = 0
+        var onName: UInt64 = 0
+        var onIndex: UInt64 = 0
+        var onAny: UInt64 = 0
         var keyLengths: UInt64 = 0
         for path in paths {
             initials |= 1 << operands.count
@@ -47,10 +51,13 @@ package final class PathPrefixes: Sendable {
             operands.append(0..<0)
         }
         guard operands.count <= UInt64.bitWidth, initials & finals == 0 else { return nil }
-        (self.operands, self.names, self.initials, self.finals) = (
-            operands, names, initials, finals
-        )
-        (self.onName, self.onIndex, self.onAny) = (onName, onIndex, onAny)
+        self.operands = operands
+        self.names = names
+        self.initials = initials
+        self.finals = finals
+        self.onName = onName
+        self.onIndex = onIndex
+        self.onAny = onAny
         self.keyLengths = keyLengths
     }
 
@@ -81,7 +88,8 @@ package final class PathPrefixes: Sendable {
     private func advance(_ set: UInt64, among states: UInt64, _ accepts: (Range<Int>) -> Bool)
         -> UInt64
     {
-        var (rest, advancing) = (set & states, set & onAny)
+        var rest = set & states
+        var advancing = set & onAny
         while rest != 0 {
             if accepts(operands[rest.trailingZeroBitCount]) { advancing |= rest & (0 &- rest) }
             rest &= rest &- 1

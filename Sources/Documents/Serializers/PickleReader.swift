@@ -67,10 +67,13 @@ struct PickleReader: ValueGraphReader, ~Copyable {
         case "s": try extend(.map, above: below(2))
         case "u": try extend(.map, above: popMark())
         case "R", "\u{81}":  // REDUCE, NEWOBJ
-            let (arguments, callee) = try (pop(), pop())
+            let arguments = try pop()
+            let callee = try pop()
             try pushObject(callee, arguments)
         case "\u{92}":  // NEWOBJ_EX
-            let (keywords, arguments, callee) = try (pop(), pop(), pop())
+            let keywords = try pop()
+            let arguments = try pop()
+            let callee = try pop()
             let height = graph.stack.count
             try graph.pushItems(of: graph[arguments])
             graph.stack.append(keywords)
@@ -83,7 +86,8 @@ struct PickleReader: ValueGraphReader, ~Copyable {
             let arguments = try graph.add(graph.container(.array, above: popMark() + 1))
             try pushObject(pop(), arguments)
         case "b":  // BUILD
-            let (state, object) = try (pop(), top())
+            let state = try pop()
+            let object = try top()
             try objects.setState(state, of: object, in: &graph)
         default: try graph.push(readValue(opcode))
         }
@@ -115,7 +119,8 @@ struct PickleReader: ValueGraphReader, ~Copyable {
         case "d": return try graph.container(.map, above: popMark())
         case "c": return try readGlobal()
         case "\u{93}":  // STACK_GLOBAL
-            let (name, module) = try (pop(), pop())
+            let name = try pop()
+            let module = try pop()
             return try graph.qualifiedName(graph[module], graph[name])
         default: throw .malformed
         }
@@ -179,7 +184,8 @@ struct PickleReader: ValueGraphReader, ~Copyable {
     }
 
     private mutating func readGlobal() throws(TranscodingError) -> Value {
-        let (module, name) = try (input.bytes(until: "\n"), input.bytes(until: "\n"))
+        let module = try input.bytes(until: "\n")
+        let name = try input.bytes(until: "\n")
         return try graph.qualifiedName(.string(module), .string(name))
     }
 

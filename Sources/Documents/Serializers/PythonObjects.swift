@@ -13,7 +13,8 @@ struct PythonObjects {
     mutating func call(_ callee: ID, with tuple: ID, in graph: inout ValueGraph)
         throws(TranscodingError) -> ID
     {
-        var (callee, arguments) = (callee, graph[tuple])
+        var callee = callee
+        var arguments = graph[tuple]
         guard arguments.kind == .array else { throw .malformed }
         var content = arguments.count == 1 ? graph[slot: arguments.start] : tuple
         let name = graph[callee]
@@ -21,7 +22,8 @@ struct PythonObjects {
             || graph.spells(name, "copyreg._reconstructor")
         {
             // Protocols 0 and 1 pass the class, its built-in base, and the value of the base.
-            (callee, content) = try (graph.item(0, of: arguments), graph.item(2, of: arguments))
+            callee = try graph.item(0, of: arguments)
+            content = try graph.item(2, of: arguments)
             if graph[content].kind == .null { arguments.count = 0 }
         } else if name.kind == .name {
             do {
@@ -68,7 +70,8 @@ struct PythonObjects {
 
     func finish(in graph: inout ValueGraph) throws(TranscodingError) {
         for (attributes, object) in attachments {
-            let (members, height) = (graph[attributes], graph.stack.count)
+            let members = graph[attributes]
+            let height = graph.stack.count
             if members.kind != .map {
                 try graph.push(graph.string("state"))
                 graph.stack.append(attributes)
@@ -102,12 +105,14 @@ struct PythonObjects {
     private static func attributes(in state: ID, _ graph: inout ValueGraph)
         throws(TranscodingError) -> ID
     {
-        let (value, height) = (graph[state], graph.stack.count)
+        let value = graph[state]
+        let height = graph.stack.count
         if graph.member("__dict__", of: value) != nil {
             // Pydantic has a map for each kind of attribute, and the names of those that were set.
             try graph.charge(8 * value.count)
             for slot in stride(from: value.start, to: value.range.upperBound, by: 2) {
-                let (name, member) = (graph[graph[slot: slot]], graph[graph[slot: slot + 1]])
+                let name = graph[graph[slot: slot]]
+                let member = graph[graph[slot: slot + 1]]
                 if graph.begins(name, with: "__") {
                     if member.kind == .map { try graph.pushItems(of: member) }
                     guard member.kind != .map, member.kind != .null,
@@ -162,7 +167,8 @@ extension PythonObjects {
                 arguments, hasDate: !calls("datetime.time"), hasTime: !calls("datetime.date"),
                 in: &graph)
         } else if calls("datetime.timedelta") {
-            let (seconds, microseconds) = try (integer(0) * 86_400 + integer(1), integer(2))
+            let seconds = try integer(0) * 86_400 + integer(1)
+            let microseconds = try integer(2)
             return microseconds == 0
                 ? .integer(seconds) : .double((Double(seconds) * 1e6 + Double(microseconds)) / 1e6)
         } else if calls("datetime.timezone") || calls("pydantic_core._pydantic_core.TzInfo") {
@@ -220,9 +226,8 @@ extension PythonObjects {
         let packed = graph[try graph.item(0, of: arguments)]
         guard packed.isText else { throw .malformed }
         var fields = unsafe SerializedInput(graph.bytes(of: packed))
-        let (date, time) = try (
-            fields.bigEndian(hasDate ? 4 : 0), fields.bigEndian(hasTime ? 6 : 0)
-        )
+        let date = try fields.bigEndian(hasDate ? 4 : 0)
+        let time = try fields.bigEndian(hasTime ? 6 : 0)
         try fields.finish()
         let start = graph.text.count
         if hasDate { graph.text.appendDate(date >> 16, date >> 8 & 127, date & 255) }
@@ -241,7 +246,8 @@ extension PythonObjects {
         var name = graph[id]
         if name.kind == .null { return }
         if name.kind == .alias {
-            let (content, className) = (graph[name.start], graph[name.count])
+            let content = graph[name.start]
+            let className = graph[name.count]
             if graph.spells(className, "dateutil.tz.tz.tzutc") {
                 return graph.text.appendOffset(seconds: 0)
             }

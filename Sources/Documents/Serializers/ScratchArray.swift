@@ -101,9 +101,14 @@ extension ScratchArray<UInt8> {
     /// Appends a number in decimal, with leading zeros up to `minDigits`.
     mutating func append(decimal number: Int, minDigits: Int = 1) {
         if number < 0 { append(ascii: "-") }
-        var (digits, rest) = (1, number.magnitude / 10)
-        while rest > 0 { (digits, rest) = (digits + 1, rest / 10) }
-        (digits, rest) = (max(digits, minDigits), number.magnitude)
+        var digits = 1
+        var rest = number.magnitude / 10
+        while rest > 0 {
+            digits += 1
+            rest = rest / 10
+        }
+        digits = max(digits, minDigits)
+        rest = number.magnitude
         unsafe append(atMost: digits) { output in
             for place in (0..<digits).reversed() {
                 unsafe output[place] = 0x30 | UInt8(truncatingIfNeeded: rest % 10)

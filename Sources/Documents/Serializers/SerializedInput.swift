@@ -9,7 +9,8 @@ import CVectors
 
     init(_ bytes: UnsafeRawBufferPointer, at start: Int = 0) {
         unsafe base = bytes.baseAddress
-        (index, end) = (min(start, bytes.count), bytes.count)
+        index = min(start, bytes.count)
+        end = bytes.count
     }
 
     var remaining: Int { end &- index }

@@ -37,7 +37,9 @@
         var count = 0
 
         init(kind: Kind, start: Int = 0, count: Int = 0) {
-            (self.kind, self.start, self.count) = (kind, start, count)
+            self.kind = kind
+            self.start = start
+            self.count = count
         }
     }
 
@@ -74,7 +76,9 @@
         targets.truncate(to: 0)
         auxiliary.truncate(to: 0)
         budget = min(Self.maxCost, 4096 + 512 * bytes.count)
-        (hasSharedContainers, sharedBytes, containers) = (false, 0, 0)
+        hasSharedContainers = false
+        sharedBytes = 0
+        containers = 0
     }
 
     var count: Int { values.count }
@@ -139,10 +143,12 @@
     /// Returns the value that an alias stands for, or else the value itself.
     @inline(__always)
     func resolved(_ id: ID) throws(TranscodingError) -> ID {
-        var (id, steps) = (id, 0)
+        var id = id
+        var steps = 0
         while values[id].kind == .alias {
             guard steps < Self.maxAliases else { throw .oversized }
-            (id, steps) = (values[id].start, steps + 1)
+            id = values[id].start
+            steps += 1
         }
         return id
     }
@@ -187,9 +193,8 @@ extension ValueGraph {
         try charge(2 * MemoryLayout<ID>.stride * container.count)
         slots.append(copyOf: container.range)
         slots.append(repeating: 0, count: spare)
-        (container.start, container.spareSlots) = (
-            slots.count - spare - container.count, Int32(spare)
-        )
+        container.start = slots.count - spare - container.count
+        container.spareSlots = Int32(spare)
     }
 
     /// Pushes the items of a container, or every `step`th of them.
@@ -368,7 +373,8 @@ extension ValueGraph.Value {
     /// Returns a string without its first bytes.
     func dropFirst(_ dropped: Int) -> Self {
         var rest = self
-        (rest.start, rest.count) = (start + min(dropped, count), count - min(dropped, count))
+        rest.start = start + min(dropped, count)
+        rest.count = count - min(dropped, count)
         return rest
     }
 }

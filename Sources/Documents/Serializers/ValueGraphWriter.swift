@@ -30,7 +30,8 @@ struct ValueGraphWriter: ~Copyable {
         limit: Int
     ) throws(TranscodingError) -> UnsafeRawBufferPointer {
         let root = try graph.resolved(root)
-        (self.limit, unexaminedRoot) = (limit, root)
+        self.limit = limit
+        unexaminedRoot = root
         cycles.reset()
         restart()
         if let paths, (try? writePart(root, graph, paths, paths.initials, depth: 0)) == true {
@@ -47,9 +48,13 @@ struct ValueGraphWriter: ~Copyable {
 
     private mutating func restart() {
         output.truncate(to: 0)
-        (work, isInKey) = (0, false)
+        work = 0
+        isInKey = false
         if !annotations.isEmpty { annotations = JSONAnnotations() }
-        if !cuts.isEmpty || !places.isEmpty { (cuts, places) = ([], [:]) }
+        if !cuts.isEmpty || !places.isEmpty {
+            cuts = []
+            places = [:]
+        }
     }
 
     private mutating func examineCycles(_ graph: borrowing ValueGraph) throws(TranscodingError) {
@@ -69,7 +74,8 @@ struct ValueGraphWriter: ~Copyable {
             try write(id, at: CycleFinder.rootSlot, graph, depth: depth)
             return true
         }
-        let (isMap, start) = (value.kind == .map, output.count)
+        let isMap = value.kind == .map
+        let start = output.count
         let keyLengths = paths.keyLengths(after: states)
         output.append(ascii: isMap ? "{" : "[")
         for slot in stride(from: value.start, to: value.range.upperBound, by: isMap ? 2 : 1) {
@@ -126,7 +132,8 @@ struct ValueGraphWriter: ~Copyable {
             try unsafe writeString(graph.bytes(of: value))
         case .binary: unsafe writeBinary(graph.bytes(of: value))
         case .array, .map, .alias:
-            let (home, start) = (cycles.home(of: id), output.count)
+            let home = cycles.home(of: id)
+            let start = output.count
             if home == nil || home == slot {
                 try writeItems(of: value, graph, depth: depth + 1)
                 if home != nil, !isInKey { places[id] = start..<output.count }
@@ -159,7 +166,8 @@ struct ValueGraphWriter: ~Copyable {
     private mutating func writeKey(at slot: Int, _ graph: borrowing ValueGraph, depth: Int)
         throws(TranscodingError)
     {
-        let (start, binaryCount) = (output.count, annotations.binary.count)
+        let start = output.count
+        let binaryCount = annotations.binary.count
         let wasInKey = exchange(&isInKey, with: true)
         try write(graph[slot: slot], at: slot, graph, depth: depth)
         isInKey = wasInKey

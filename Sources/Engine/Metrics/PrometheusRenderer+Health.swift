@@ -48,7 +48,8 @@ extension PrometheusRenderer {
             "Partitions (key shards) of the cluster of which this node reaches fewer replicas "
                 + "than the replication factor. A replica that is recovering counts as reached.",
             view.map { view in
-                let (topology, copies) = (view.topology, view.topology.targetCopies)
+                let topology = view.topology
+                let copies = view.topology.targetCopies
                 return Partition.all.count {
                     topology.establishedOwners(of: $0).count(where: view.reachable.contains)
                         < copies

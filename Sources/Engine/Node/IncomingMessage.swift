@@ -23,12 +23,14 @@ struct IncomingMessage {
     private var epoch: UInt64 { envelope.header.epoch }
 
     init(_ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope) {
-        (self.kind, self.envelope) = (kind, envelope)
+        self.kind = kind
+        self.envelope = envelope
         self.body = body
     }
 
     init(_ kind: PeerMessageKind, local: (any DecodablePeerMessage)?, _ envelope: MessageEnvelope) {
-        (self.kind, self.envelope) = (kind, envelope)
+        self.kind = kind
+        self.envelope = envelope
         self.local = local
     }
 

@@ -25,7 +25,8 @@ extension Node {
     /// memory usage.
     package var health: NodeHealth {
         var health = NodeHealth(context, replica)
-        (health.recentReads, health.warning) = (recentReads, context.peers.distance.warning)
+        health.recentReads = recentReads
+        health.warning = context.peers.distance.warning
         let behind = replica.partitions.behindCount
         let condition =
             notReadyReason.map { "not ready: \($0)" } ?? problem
@@ -87,7 +88,8 @@ extension Node {
         switch report {
         case .health:
             var report = health
-            (report.activity, report.memoryUses) = (context.activity, MemoryUse.all(of: self))
+            report.activity = context.activity
+            report.memoryUses = MemoryUse.all(of: self)
             return .health(report)
         case .repair:
             return topology == nil ? .failure(notReadyFailure) : .repair(repairReport(of: nil))

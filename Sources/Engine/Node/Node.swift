@@ -719,7 +719,8 @@ extension Node {
         swap(&next.tracker, &tracker)
         next.pubSub = pubSub
         next.effects = effects + next.effects
-        (next.context.metrics, next.gossipFilter) = (context.metrics, gossipFilter)
+        next.context.metrics = context.metrics
+        next.gossipFilter = gossipFilter
         next.context.slice.clock = context.slice.clock
         next.context.budget.smallBufferBytes = context.budget.smallBufferBytes
         next.pubSub.resume(next.context)

@@ -35,7 +35,8 @@ package struct AnsweredRequests {
 
     /// - Parameter name: Looks up an operation in the front end's table.
     package init(_ frontend: OperationMetrics.Frontend, name: @escaping (Int) -> String) {
-        (self.frontend, self.name) = (frontend, name)
+        self.frontend = frontend
+        self.name = name
     }
 
     @inline(__always)
@@ -55,7 +56,8 @@ package struct AnsweredRequests {
             return
         }
         if previous.operation >= 0 { moveToEarlier(previous) }
-        (previous, latest) = (latest, group)
+        previous = latest
+        latest = group
     }
 
     /// Keeps one entry for each operation of a read, however long the pipeline is.
@@ -75,7 +77,8 @@ package struct AnsweredRequests {
 
     /// Counts an error reply. The code must not be text that a client controls.
     package mutating func addError(_ code: String) {
-        (isEmpty, hasOverflow) = (false, true)
+        isEmpty = false
+        hasOverflow = true
         if let index = errors.firstIndex(where: { $0.code == code }) {
             errors[index].count += 1
         } else {
@@ -97,7 +100,9 @@ package struct AnsweredRequests {
         if hasOverflow { recordOverflow(in: &metrics, at: now, durableEnd: durableEnd) }
         if previous.operation >= 0 { record(previous, in: &metrics, at: now) }
         if latest.operation >= 0 { record(latest, in: &metrics, at: now) }
-        (latest.operation, previous.operation, isEmpty) = (-1, -1, !hasOverflow)
+        latest.operation = -1
+        previous.operation = -1
+        isEmpty = !hasOverflow
     }
 
     @inline(never)
@@ -106,7 +111,9 @@ package struct AnsweredRequests {
         if previous.operation >= 0 { withheld.append((end, previous)) }
         if latest.operation >= 0 { withheld.append((end, latest)) }
         earlier.removeAll(keepingCapacity: true)
-        (latest.operation, previous.operation, hasOverflow) = (-1, -1, true)
+        latest.operation = -1
+        previous.operation = -1
+        hasOverflow = true
     }
 
     @inline(never)

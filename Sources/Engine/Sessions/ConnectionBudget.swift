@@ -12,7 +12,9 @@ package struct SessionMemory {
     package var shared: Int
 
     package init(requests: Int = 0, replies: Int = 0, shared: Int = 0) {
-        (self.requests, self.replies, self.shared) = (requests, replies, shared)
+        self.requests = requests
+        self.replies = replies
+        self.shared = shared
     }
 }
 
@@ -55,7 +57,8 @@ package struct ConnectionBudget {
 
     /// Handles `NodeEffect.resume`.
     package mutating func resume(_ budget: MemoryBudget) {
-        (requestBytes, isWaiting) = (budget.bytes(of: requests), budget.isWaiting(requests))
+        requestBytes = budget.bytes(of: requests)
+        isWaiting = budget.isWaiting(requests)
     }
 
     /// Frees spare capacity, counts what remains, and sets the high-water mark of the output.

@@ -91,7 +91,8 @@ struct RPCAuthorization {
             node.access.record(.command(other.name), of: caller, in: "toplevel", node.context)
             return AccessDenial.command(other.name).failure(user: caller.name)
         }
-        var (timestamp, isRepeated) = (HybridTimestamp(rawValue: clock), false)
+        var timestamp = HybridTimestamp(rawValue: clock)
+        var isRepeated = false
         switch request {
         case .grepNext, .grepCancel, .changesNext, .changesCancel, .invalidations:
             isRepeated = true
@@ -241,7 +242,8 @@ extension RPCAuthorization {
         _ body: UnsafeRawBufferPointer,
         _ check: (UnsafeRawBufferPointer) -> (size: Int, isAllowed: Bool)?
     ) -> Verdict {
-        var (offset, count) = (0, 0)
+        var offset = 0
+        var count = 0
         var kept: [UInt8]?
         while offset < body.count {
             guard count < ClientRequestBatcher.maxItems,
@@ -252,7 +254,8 @@ extension RPCAuthorization {
             } else if kept == nil {
                 kept = Array(body[..<offset])
             }
-            (offset, count) = (offset + item.size, count + 1)
+            offset += item.size
+            count += 1
         }
         return kept.map(Verdict.filtered) ?? .allowed
     }

@@ -12,7 +12,8 @@ struct RPCCommands {
 
     /// Throws `badRequest` unless each command is valid and needs no state of a connection.
     init(_ commands: [ArgumentVector], isTransaction: Bool, _ node: Node) throws(GrepvineError) {
-        (self.commands, self.isTransaction) = (commands, isTransaction)
+        self.commands = commands
+        self.isTransaction = isTransaction
         guard isTransaction || commands.count == 1 else { throw Self.invalid("expected a command") }
         for command in commands {
             let name = String(decoding: command.first?.prefix(64) ?? [], as: UTF8.self)
@@ -59,7 +60,8 @@ struct RPCCommands {
         }
         var transaction = plan.transaction
         if !isTransaction {
-            let (command, definition) = (plan.dataCommands[0], specs[0].definition)
+            let command = plan.dataCommands[0]
+            let definition = specs[0].definition
             if definition.isAtomic(arguments: command.count) {
                 let atomic = AtomicCommand(command.droppingKey())
                 let request = Request.atomic(GrepvineKey(Array(command[1])), atomic)

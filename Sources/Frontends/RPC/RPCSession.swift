@@ -118,7 +118,8 @@ package final class RPCSession {
         // Direct writes reach the store without `Node.handle`.
         defer { node.publishChanges() }
         hasTurn = isThrottled && !node.context.slice.isOver
-        (isThrottled, readTime) = (false, coldValueWait.readTime(now: node.now.instant))
+        isThrottled = false
+        readTime = coldValueWait.readTime(now: node.now.instant)
         // Check the output size too: a small request can have a large reply, and replica reads
         // reply immediately.
         while wantsInput, !output.isBacklogged {
@@ -160,7 +161,8 @@ package final class RPCSession {
         checkedFrames = 0
         var keys: [RecordStore.Prefetch] = []
         var rest = UnsafeRawBufferPointer(input)
-        let (caller, isPeer) = (authorization.caller, state != .client)
+        let caller = authorization.caller
+        let isPeer = state != .client
         func addKey(_ key: UnsafeRawBufferPointer) {
             guard isPeer || caller.isUnrestricted || caller.permissions.gettable.contains(key.bytes)
             else { return }
@@ -266,7 +268,9 @@ package final class RPCSession {
         {
         case .done: repliedItems = 0
         case .paused(let count): repliedItems = count
-        case .waiting(let count): (repliedItems, directRead) = (count, .waiting)
+        case .waiting(let count):
+            repliedItems = count
+            directRead = .waiting
         case .invalid: close(invalidFrame: "cannot decode replica request", node)
         }
         guard directRead == .granted else { return }
@@ -341,7 +345,8 @@ package final class RPCSession {
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
             if hello.isNoTouch { node.context.noTouchSessions.insert(id) }
-            (isAuthenticated, decoder) = (true, FrameDecoder(limit: FrameHeader.maxFrameSize))
+            isAuthenticated = true
+            decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
             announcedEpoch = welcome.epoch
             peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)
         case .failure(let error): reject(error, header.requestID, output: &output)
@@ -494,7 +499,8 @@ extension RPCSession {
     /// Starts the span of a request. Returns nil if the request is not traced after all.
     @inline(never)
     private func beginSpan(of request: Request, _ header: FrameHeader, node: Node) -> OpenSpan? {
-        let (remote, number) = (header.trace.ifValid, header.requestID)
+        let remote = header.trace.ifValid
+        let number = header.requestID
         guard number < .max, let name = request.spanName(hasParent: remote != nil) else {
             return nil
         }

@@ -55,7 +55,8 @@ struct AdmissionGate: ~Copyable {
 
     init(_ origin: ConnectionOrigin, session: UInt64, allowsFastPath: Bool) {
         caller = Caller(origin: origin, session: session)
-        (self.allowsFastPath, mode) = (allowsFastPath, allowsFastPath ? .fast : .general)
+        self.allowsFastPath = allowsFastPath
+        mode = allowsFastPath ? .fast : .general
     }
 
     /// Follows a change of the client's state.
@@ -81,7 +82,8 @@ struct AdmissionGate: ~Copyable {
 
     /// Gives the connection the identity that it has without logging in.
     mutating func open(_ origin: ConnectionOrigin, node: Node) {
-        (caller, identity) = (node.openCaller(origin, session: caller.session), .known)
+        caller = node.openCaller(origin, session: caller.session)
+        identity = .known
     }
 
     mutating func logIn(

@@ -36,7 +36,8 @@ package struct ColdValueWait {
     /// Starts waiting for `values`. Returns false if there are none.
     mutating func begin(_ values: [ColdValueLocation], at now: Instant) -> Bool {
         guard !values.isEmpty else { return false }
-        (state, startedAt) = (.requested(values), now)
+        state = .requested(values)
+        startedAt = now
         return true
     }
 

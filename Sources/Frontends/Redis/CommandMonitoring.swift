@@ -134,7 +134,8 @@ package final class CommandMonitoring {
     }
 
     func configure(_ settings: Settings) {
-        (ring, oldest) = (slowlog.prefix(settings.slowlogMaxLength).reversed(), 0)
+        ring = slowlog.prefix(settings.slowlogMaxLength).reversed()
+        oldest = 0
         self.settings = settings
     }
 
@@ -147,7 +148,10 @@ package final class CommandMonitoring {
     /// The slow log entries, newest first.
     var slowlog: [SlowlogEntry] { (ring[oldest...] + ring[..<oldest]).reversed() }
 
-    func resetSlowlog() { (ring, oldest) = ([], 0) }
+    func resetSlowlog() {
+        ring = []
+        oldest = 0
+    }
 
     func resetSpikes() { spikes = [] }
 

@@ -242,7 +242,8 @@ struct CommandParser: ~Copyable {
             case .tooLarge(let violation): batch.ending = .tooLarge(violation)
             case .invalid(let error): batch.ending = .invalid(error)
             case .command(let command) where isInline && isHTTP(command):
-                (batch.length, batch.ending) = (batch.length + command.length, .http)
+                batch.length += command.length
+                batch.ending = .http
             case .command(let command) where command.count == 0: batch.length += command.length
             case .command(let command):
                 if database > 0, let words = arguments(of: command, in: database) {

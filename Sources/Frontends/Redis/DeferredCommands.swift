@@ -77,7 +77,8 @@ struct DeferredCommands {
         default: break
         }
         window = responses.count < submitted ? max(16, 2 * responses.count) : 2 * window
-        (window, submitted) = (min(window, Self.maxWindow), 0)
+        window = min(window, Self.maxWindow)
+        submitted = 0
         return zip(remove(responses.count), responses).map { (number: $0, response: $1) }
     }
 
@@ -85,7 +86,10 @@ struct DeferredCommands {
         let numbers = commands.prefix(count).map(\.number)
         bytes -= commands.prefix(count).reduce(0) { $0 + $1.size }
         commands.removeFirst(count)
-        if commands.isEmpty { (commands, hasTransactions) = ([], false) }
+        if commands.isEmpty {
+            commands = []
+            hasTransactions = false
+        }
         invariant(!isEmpty || bytes == 0, rule: "W6", "no deferred command holds \(bytes) bytes")
         return numbers
     }

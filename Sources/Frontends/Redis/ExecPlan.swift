@@ -137,7 +137,8 @@ extension RedisConnection {
                     error: "ERR reply exceeds the limit of \(maxReplySize) bytes; the"
                         + " command \(outcome)", &output)
             } else if let position = step.position, !step.usesHandler {
-                let (encoder, version) = (encoder, state.version)
+                let encoder = encoder
+                let version = state.version
                 reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
             } else if step.position == nil, let error = gate.refusal(ofDeferred: step, node: node) {
                 reply(error: error, &output)

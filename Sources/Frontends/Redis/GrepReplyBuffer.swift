@@ -18,7 +18,8 @@ final class GrepReplyBuffer {
     private(set) var elapsed = Duration.zero
 
     init(_ query: GrepQuery, includesTimes: Bool, started: Instant) {
-        (self.query, self.includesTimes) = (query, includesTimes)
+        self.query = query
+        self.includesTimes = includesTimes
         self.started = started
     }
 

@@ -23,7 +23,8 @@ extension RedisConnection {
     }
 
     func reply(_ result: CommandReply, _ output: inout IOBuffer) {
-        let (encoder, version) = (encoder, state.version)
+        let encoder = encoder
+        let version = state.version
         reply(&output) { encoder.append(result, version, to: &$0) }
     }
 

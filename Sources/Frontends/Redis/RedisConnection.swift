@@ -83,7 +83,8 @@ package final class RedisConnection {
         gate = AdmissionGate(
             ConnectionOrigin(address: address), session: id, allowsFastPath: limits.allowsFastPath)
         started = now.instant
-        (lastInputTime, lastActivityTime) = (now, now)
+        lastInputTime = now
+        lastActivityTime = now
     }
 
     /// Whether `receive` has anything to do: execute more input, or start a deferred command.
@@ -140,10 +141,12 @@ package final class RedisConnection {
     /// Executes complete commands from `input` until none is left or back-pressure applies.
     package func receive(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
         defer { node.endBatch() }
-        (lastInputTime, lastActivityTime) = (node.now, node.now)
+        lastInputTime = node.now
+        lastActivityTime = node.now
         if maxReplySize == .max { maxReplySize = node.context.limits.maxReplySize }
         readTime = coldValueWait.readTime(now: node.now.instant)
-        (isThrottled, queue.maxBytes) = (false, 8 * output.highWaterMark)
+        isThrottled = false
+        queue.maxBytes = 8 * output.highWaterMark
         if !gate.hasCaller { openCaller(node: node) }
         repeat {
             executeCommands(&input, node: node, output: &output)
@@ -277,7 +280,9 @@ package final class RedisConnection {
             switch error.effect {
             case .none: break
             case .abortsBlock: state.multiState?.isAborted = true
-            case .discardsBlock: (state.multiState, state.watched) = (nil, nil)
+            case .discardsBlock:
+                state.multiState = nil
+                state.watched = nil
             }
             return reply(error: error.text, &output)
         }
@@ -332,7 +337,10 @@ package final class RedisConnection {
     package func kill(node: Node) {
         isClosing = true
         guard isBlocked || isMidCommand else { return }
-        (pendingCommand, transactions, keyCollectors, databaseFlush) = (nil, [:], [:], nil)
+        pendingCommand = nil
+        transactions = [:]
+        keyCollectors = [:]
+        databaseFlush = nil
         discardReplies()
         node.handle(.sessionClosed(id), at: node.now)
     }
@@ -553,7 +561,8 @@ extension RedisConnection {
 
         init?(_ definition: CommandDefinition) {
             name = Array(definition.name.utf8)
-            (number, arity) = (RESPCommandSpec.number(of: definition.name), definition.arity)
+            number = RESPCommandSpec.number(of: definition.name)
+            arity = definition.arity
             let readsElements =
                 definition.readsElements && ReadExtent(of: AtomicCommand(definition.name)) == nil
             guard definition.isWrite || readsElements, name.count <= 8,
@@ -732,7 +741,8 @@ extension RedisConnection {
         _ index: Int, of command: borrowing PendingCommand, _ arguments: RESPArguments,
         _ id: RequestID, node: Node, output: borrowing IOBuffer
     ) {
-        let (format, isLast) = (command.format, index + 1 == command.requestCount)
+        let format = command.format
+        let isLast = index + 1 == command.requestCount
         func key(_ position: Int) -> GrepvineKey { GrepvineKey(Array(arguments[position])) }
         let request: Request
         var size = 0
@@ -742,7 +752,8 @@ extension RedisConnection {
             queue.append(format, state.version)
             return node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
         case .publish(let prefix):
-            let (channel, payload) = (prefix + Array(arguments[1]), Array(arguments[2]))
+            let channel = prefix + Array(arguments[1])
+            let payload = Array(arguments[2])
             return publish(payload, to: channel, format, node: node, output: output)
         case .transaction(let work):
             let transaction = onBehalfOfClient(work, node)
@@ -1362,7 +1373,8 @@ extension RedisConnection {
         guard let failure = queue.combine(count, of: total, into: &output) else { return true }
         node.context.warn(
             "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
-        (pendingCommand, isClosing) = (nil, true)
+        pendingCommand = nil
+        isClosing = true
         discardReplies()
         return false
     }

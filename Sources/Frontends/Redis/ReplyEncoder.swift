@@ -217,11 +217,15 @@ struct FetchedValue {
     let recordExpiry: GrepvineTime?
 
     init(_ record: RecordView) {
-        (bytes, contentType, recordExpiry) = (record.value, record.contentType, record.expiry)
+        bytes = record.value
+        contentType = record.contentType
+        recordExpiry = record.expiry
     }
 
     private init(_ bytes: UnsafeRawBufferPointer, of entry: StoredEntry) {
-        (self.bytes, contentType, recordExpiry) = (bytes, entry.contentType, entry.expiry)
+        self.bytes = bytes
+        contentType = entry.contentType
+        recordExpiry = entry.expiry
     }
 
     static func with(_ entry: StoredEntry?, _ body: (FetchedValue?) -> Void) {

@@ -40,7 +40,8 @@ struct TrackingState {
     /// Records the caller's current rights, and returns whether they have changed.
     mutating func adoptRights(of caller: Caller) -> Bool {
         guard selectors != caller.permissions.selectors else { return false }
-        (selectors, options.scope) = (caller.permissions.selectors, caller.scope(for: Self.rule))
+        selectors = caller.permissions.selectors
+        options.scope = caller.scope(for: Self.rule)
         return true
     }
 

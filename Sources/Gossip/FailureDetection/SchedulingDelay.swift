@@ -18,7 +18,9 @@ struct SchedulingDelay: Sendable {
 
     mutating func record(_ delay: Duration, at now: Instant) {
         if periodEnd <= now {
-            (previous, current, periodEnd) = (current, .zero, now + Self.period)
+            previous = current
+            current = .zero
+            periodEnd = now + Self.period
         }
         if delay >= Self.threshold { current = max(current, delay) }
     }

@@ -89,10 +89,16 @@ package struct MemberMetadata: Hashable, Sendable {
         self.httpPort = httpPort
         self.weight = weight
         self.recovering = recovering
-        (minProtocolVersion, maxProtocolVersion) = (minimum, maximum)
-        (topologyEpoch, topologyDigest, viewDigest) = (epoch, digest, view)
-        (clusterID, isDiskless, evictsAnyKey) = (cluster, flags & 1 != 0, flags & 2 != 0)
-        (self.zone, self.host) = (zone, host)
+        minProtocolVersion = minimum
+        maxProtocolVersion = maximum
+        topologyEpoch = epoch
+        topologyDigest = digest
+        viewDigest = view
+        clusterID = cluster
+        isDiskless = flags & 1 != 0
+        evictsAnyKey = flags & 2 != 0
+        self.zone = zone
+        self.host = host
         seedDigest = seeds
         hasForeignSeed = flags & 8 != 0
         self.extra = Array(extra)

@@ -95,7 +95,9 @@ extension MemberRecord {
             if merge.event == .restarted, state.bootEpoch == 0 { merge.event = .joined }
             merge.stateChanged = true
             if isNewBoot {
-                (name, address, verifiedAddress) = (update.name, update.address, nil)
+                name = update.name
+                address = update.address
+                verifiedAddress = nil
                 source = nil
                 versionedMetadata.version = 0
             }

@@ -719,7 +719,8 @@ package final class Membership {
     /// also applied this way.
     func merge(_ update: MembershipUpdate, at index: Int, now: Instant) {
         invariant(update.id != id, rule: "S1", "a node merges a peer's update about itself")
-        let (old, known) = (table.peers[index].liveness, table.peers[index].state)
+        let old = table.peers[index].liveness
+        let known = table.peers[index].state
         var merge = MemberChange()
         table.update(index) { merge = $0.merge(update) }
         invariant(

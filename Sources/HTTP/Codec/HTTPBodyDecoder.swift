@@ -20,8 +20,12 @@ struct HTTPBodyDecoder {
     init(_ framing: HTTPRequest.Framing) {
         switch framing {
         case .length(let length):
-            (isChunked, state, remaining) = (false, length > 0 ? .content : .complete, length)
-        case .chunked: (isChunked, state) = (true, .chunkSize)
+            isChunked = false
+            state = length > 0 ? .content : .complete
+            remaining = length
+        case .chunked:
+            isChunked = true
+            state = .chunkSize
         }
     }
 
@@ -64,7 +68,8 @@ struct HTTPBodyDecoder {
                 Self.areExtensions(extensions)
             else { throw .badRequest("a chunk size or extension is malformed") }
             metadataSize += extensions.count
-            (remaining, state) = (size, size > 0 ? .content : .trailers)
+            remaining = size
+            state = size > 0 ? .content : .trailers
         case .trailers where line.isEmpty: state = .complete
         case .trailers:
             metadataSize += line.count + 2

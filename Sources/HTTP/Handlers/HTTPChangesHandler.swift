@@ -26,7 +26,8 @@ struct HTTPChangesHandler: HTTPHandler {
 
     /// Creates the handler of a followed grep.
     init(_ query: ChangeQuery, includesTimes: Bool) {
-        (self.query, follows) = (query, true)
+        self.query = query
+        follows = true
         encoder = ChangeJSONLinesEncoder(query.grep?.output ?? .lines, includesTimes: includesTimes)
     }
 
@@ -43,9 +44,11 @@ struct HTTPChangesHandler: HTTPHandler {
                     "limit and existing are mutually exclusive, because there is no cursor before"
                         + " the end of the existing keys")
             }
-            (room, query.maxBatchEvents) = (limit, min(limit, query.maxBatchEvents))
+            room = limit
+            query.maxBatchEvents = min(limit, query.maxBatchEvents)
         }
-        (self.query, follows) = (query, try call.flag("follow") ?? true)
+        self.query = query
+        follows = try call.flag("follow") ?? true
         encoder = ChangeJSONLinesEncoder()
     }
 
@@ -62,7 +65,8 @@ struct HTTPChangesHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .changes(let batch) = response else { throw HTTPProblem(unexpected: response) }
-        (stream, isAwaitingBatch) = (batch.stream, false)
+        stream = batch.stream
+        isAwaitingBatch = false
         if call.status == nil {
             // A slow reader can take minutes for a batch. The server disconnects one that stalls.
             call.node.keepStreamOpen(batch.stream, of: call.caller.session)
@@ -133,7 +137,10 @@ struct HTTPChangesHandler: HTTPHandler {
                 if encoder.hasMore, call.context.slice.isOver { return call.yield() }
             }
         }
-        if !encoder.hasMore { (heldBytes, sharedBytes) = (0, 0) }
+        if !encoder.hasMore {
+            heldBytes = 0
+            sharedBytes = 0
+        }
         if hasLastBatch, !encoder.hasMore { end(&call, &output) }
     }
 

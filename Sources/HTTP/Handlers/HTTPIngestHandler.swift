@@ -78,7 +78,8 @@ struct HTTPIngestHandler: HTTPHandler {
         guard idempotent?.claim(&call) == nil else { return }
         splitter.finish()
         try checkSpace(call)
-        (isSplit, isHolding) = (true, false)
+        isSplit = true
+        isHolding = false
         try proceed(&call, &output)
     }
 
@@ -149,7 +150,8 @@ struct HTTPIngestHandler: HTTPHandler {
     /// Refuses held documents that do not fit, and releases them if there is plenty of space.
     private mutating func checkSpace(_ call: HTTPCall) throws(HTTPProblem) {
         guard isHolding else { return }
-        let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
+        let count = splitter.heldCount
+        let isStream = call.request.framing == .chunked
         let size = splitter.heldBytes + count * template.prefix.count
         do throws(GrepvineError) {
             isHolding = try call.node.ingest.mustHold(

@@ -81,14 +81,16 @@ struct IdempotentIngest {
     mutating func claim(_ call: inout HTTPCall) {
         if !partialBlock.isEmpty { closeBlock() }
         record.stem = call.node.ingest.nextKeyStem(tag: Array(identity.prefix(8)), call.context)
-        (phase, claims) = (.claiming, claims + 1)
+        phase = .claiming
+        claims += 1
         writeRecord(ifVersion: nil, &call)
     }
 
     /// Adds the counts to the record, after all documents have been written.
     mutating func complete(_ result: IngestResult, _ call: inout HTTPCall) {
         guard case .writing(let version) = phase else { return }
-        (phase, record.result) = (.completing, result)
+        phase = .completing
+        record.result = result
         writeRecord(ifVersion: version, &call)
     }
 
@@ -134,7 +136,8 @@ struct IdempotentIngest {
         }
         if let result = stored.result { return (result, true) }
         guard record.result == nil else { throw .retryLater(Self.contention) }
-        (phase, record) = (.writing(entry.version), stored)
+        phase = .writing(entry.version)
+        record = stored
         return nil
     }
 

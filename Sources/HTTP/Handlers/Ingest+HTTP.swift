@@ -4,7 +4,8 @@ import GrepvineJSON
 extension IngestBatch {
     /// Creates a batch without documents from the query of `POST /v1/ingest`.
     init(parametersOf call: HTTPCall) throws(HTTPProblem) {
-        let (prefix, field) = (call.parameter("prefix") ?? [], call.parameter("key"))
+        let prefix = call.parameter("prefix") ?? []
+        let field = call.parameter("key")
         let limit = HTTPIngestHandler.maxParameterLength
         guard max(prefix.count, field?.count ?? 0) <= 4 * limit,
             [prefix, field ?? []].allSatisfy({ $0.count { $0 & 0xc0 != 0x80 } <= limit })

@@ -43,7 +43,8 @@ struct DecodedRead: Sendable {
             guard case .bytes(let text) = fields[0], case .integer(let bits) = fields[1] else {
                 throw GrepvineError(unexpected: response)
             }
-            (entry.value, encodings) = (text, GrepEncodings(rawValue: UInt32(bits)))
+            entry.value = text
+            encodings = GrepEncodings(rawValue: UInt32(bits))
             let hasNoText = encodings.isSubset(of: .unreadable) && !entry.contentType.isCollection
             guard encodings.isUnreadable, hasNoText || text.isEmpty else { return .finish(entry) }
             throw Self.unreadable(
@@ -78,7 +79,8 @@ struct DecodedRead: Sendable {
                 throw .notApplied(
                     .conflict, "the collection changed during each attempt to read it")
             }
-            (pages, restarts) = ([], restarts + 1)
+            pages = []
+            restarts += 1
             return readPage(of: nil, at: 0)
         }
         guard let page = CollectionPage(reply), var entry = root ?? page.root else {
@@ -90,7 +92,8 @@ struct DecodedRead: Sendable {
                 "the collection exceeds \(DecodedValue.maxBytes) bytes; grep shows its elements")
         }
         if let next = page.next { return readPage(of: entry, at: next) }
-        (entry.value, entry.contentType) = (pages, entry.contentType.unchunked)
+        entry.value = pages
+        entry.contentType = entry.contentType.unchunked
         return decode(entry)
     }
 

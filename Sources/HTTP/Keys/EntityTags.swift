@@ -11,7 +11,8 @@ enum EntityTags {
     /// - Parameter acceptsWeak: Whether a weak tag matches, as it does for `If-None-Match`.
     static func selection(_ text: String, acceptsWeak: Bool) -> VersionPrecondition.Selection? {
         if text == "*" { return .any }
-        let (quote, comma) = (UInt8(ascii: "\""), UInt8(ascii: ","))
+        let quote = UInt8(ascii: "\"")
+        let comma = UInt8(ascii: ",")
         var rest = Array(text.utf8)[...]
         var versions: [GrepvineVersion] = []
         while true {

@@ -35,7 +35,8 @@ struct KeyListing {
                 .badCursor, "the cursor is corrupt or belongs to a listing of another prefix")
         }
         query = .listingKeys(withPrefix: prefix)
-        (query.consistency, query.maxReplyBytes) = (.quorum, Self.bytesPerGrep)
+        query.consistency = .quorum
+        query.maxReplyBytes = Self.bytesPerGrep
         page = KeyListingPage(
             prefix: prefix, delimiters: delimiters.filter { !$0.isEmpty }, limit: limit,
             after: position, maxBytes: maxBytes, entryOverhead: entryOverhead)

@@ -11,7 +11,8 @@ struct KeyListingPage {
         let isCommonPrefix: Bool
 
         init(_ name: [UInt8], isCommonPrefix: Bool) {
-            (self.name, self.isCommonPrefix) = (name, isCommonPrefix)
+            self.name = name
+            self.isCommonPrefix = isCommonPrefix
         }
 
         init?(cursor: String) {
@@ -50,8 +51,12 @@ struct KeyListingPage {
         maxBytes: Int,
         entryOverhead: Int
     ) {
-        (remainingBytes, self.entryOverhead) = (maxBytes, entryOverhead)
-        (self.prefix, self.delimiters, room, self.position) = (prefix, delimiters, limit, position)
+        remainingBytes = maxBytes
+        self.entryOverhead = entryOverhead
+        self.prefix = prefix
+        self.delimiters = delimiters
+        room = limit
+        self.position = position
     }
 
     mutating func add(_ key: GrepvineKey, _ version: GrepvineVersion) {

@@ -113,7 +113,9 @@ struct KeyReadHandler: HTTPHandler {
         _ entry: StoredEntry, _ headers: [HTTPHeader], _ call: inout HTTPCall,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
-        var (headers, body, type) = (headers, entry.value[...], entry.contentType)
+        var headers = headers
+        var body = entry.value[...]
+        var type = entry.contentType
         if type.isCollection { type = .bytes }
         if let encodings = decoding?.encodings, !encodings.isEmpty {
             if path == nil { type = .bytes }
@@ -134,7 +136,8 @@ struct KeyReadHandler: HTTPHandler {
             let numbers = offsets.map { "\($0.lowerBound)-\($0.upperBound - 1)" } ?? "*"
             headers.append(HTTPHeader("content-range", "bytes \(numbers)/\(body.count)"))
             guard let offsets else { throw Self.outOfRange(body.count.counted("byte"), headers) }
-            (status, body) = (206, body.dropFirst(offsets.lowerBound).prefix(offsets.count))
+            status = 206
+            body = body.dropFirst(offsets.lowerBound).prefix(offsets.count)
         }
         headers += [.contentType(type.mediaType), HTTPHeader("accept-ranges", "bytes")]
         if let length = entry.omittedLength {

@@ -50,7 +50,8 @@ struct KeyWriteHandler: HTTPHandler {
     }
 
     mutating func endBody(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
-        let (key, level) = (request.key, request.level)
+        let key = request.key
+        let level = request.level
         guard !isDelete else {
             call.submit(isConditional ? conditional(AtomicCommand("del")) : .delete(key, level))
             return
@@ -69,7 +70,8 @@ struct KeyWriteHandler: HTTPHandler {
         throws(HTTPProblem)
     {
         // The node may have joined the cluster, and received its rules, since the request began.
-        let (key, rules) = (request.key, call.context.prefixRules)
+        let key = request.key
+        let rules = call.context.prefixRules
         let plan = DocumentPlan(
             type: requestedType, expiration: requestedExpiration,
             inheritedType: old?.contentType ?? .bytes, isEdit: isEdit,

@@ -38,7 +38,8 @@ struct PathRead: Sendable {
         switch response {
         case .atomic(.bytes(let json), _):
             var selection = entry
-            (selection.value, selection.contentType) = (json, .json)
+            selection.value = json
+            selection.contentType = .json
             return selection
         case .atomic(.null, _):
             throw HTTPProblem(404, "path-not-found", "the path selects nothing", headers: headers)

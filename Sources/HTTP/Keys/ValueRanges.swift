@@ -36,7 +36,10 @@ struct LineRange: Equatable {
     private let first: Int
     private let last: Int
 
-    init(_ numbers: ClosedRange<Int>) { (first, last) = (numbers.lowerBound, numbers.upperBound) }
+    init(_ numbers: ClosedRange<Int>) {
+        first = numbers.lowerBound
+        last = numbers.upperBound
+    }
 
     /// Parses `FIRST-LAST`, `FIRST-` or a single number. Returns nil for any other text.
     init?(_ text: String) {
@@ -44,7 +47,8 @@ struct LineRange: Equatable {
         guard parts.count <= 2, let first = saturatedNumber(parts[0]), first > 0,
             let end = parts.last, let last = end.isEmpty ? .max : saturatedNumber(end), last > 0
         else { return nil }
-        (self.first, self.last) = (first, last)
+        self.first = first
+        self.last = last
     }
 
     /// Returns the total number of lines, and the line numbers and byte range of the selected
@@ -52,7 +56,9 @@ struct LineRange: Equatable {
     func locate(in value: [UInt8])
         -> (total: Int, found: (numbers: ClosedRange<Int>, offsets: Range<Int>)?)
     {
-        var (total, start, end) = (0, 0, value.count)
+        var total = 0
+        var start = 0
+        var end = value.count
         for offset in value.indices where value[offset] == 10 {
             total += 1
             if total == first - 1 { start = offset + 1 }

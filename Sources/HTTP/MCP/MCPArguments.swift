@@ -25,7 +25,9 @@ struct MCPParameter: Sendable {
 
     /// Declares an optional argument of another kind.
     init(_ name: String, _ kind: Kind, _ description: String) {
-        (self.name, self.kind, self.description) = (name, kind, description)
+        self.name = name
+        self.kind = kind
+        self.description = description
     }
 
     static let key = MCPParameter("key", isRequired: true, "The key of the document.")

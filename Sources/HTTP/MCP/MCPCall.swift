@@ -26,7 +26,8 @@ package struct MCPCall: Sendable {
     private static let maxRestarts = 2
 
     init(_ id: JSONValue, _ tool: MCPTool, _ arguments: JSONValue, allowsWrites: Bool) {
-        (self.id, self.tool) = (id, tool)
+        self.id = id
+        self.tool = tool
         initial = Result { () throws(GrepvineError) in
             guard allowsWrites || tool.isReadOnly else { throw Self.readOnly }
             return try tool.makeRun(MCPArguments(arguments, tool.parameters))

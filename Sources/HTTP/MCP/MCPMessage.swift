@@ -34,7 +34,8 @@ struct MCPMessage {
         guard message["jsonrpc"] == .text("2.0"), let method = message["method"]?.string else {
             throw MCPError(.invalidRequest, #"a request needs "jsonrpc":"2.0" and a method"#)
         }
-        (self.method, parameters) = (method, message["params"] ?? .object([]))
+        self.method = method
+        parameters = message["params"] ?? .object([])
         guard case .object = parameters else {
             throw MCPError(.invalidRequest, "params must be an object, got \(parameters.kind)")
         }
@@ -99,7 +100,8 @@ struct MCPMessage {
         var json = try JSONReader(bytes, maxDepth: 256, allowsLoneSurrogates: true)
         guard json.nextValue() == .object else { return nil }
         while json.nextMember() {
-            let (name, value) = (json.string, json.skipValue())
+            let name = json.string
+            let value = json.skipValue()
             guard name.elementsEqual("id".utf8) else { continue }
             let id = try JSONValue(decoding: bytes[value])
             return isValid(id: id) ? id : nil

@@ -58,7 +58,8 @@ struct MCPError: Error {
     fileprivate var requestedRevision: String?
 
     init(_ code: Code, _ message: String) {
-        (self.code, self.message) = (code, message)
+        self.code = code
+        self.message = message
         status = code == .methodNotFound || code == .invalidParameters ? 200 : 400
     }
 

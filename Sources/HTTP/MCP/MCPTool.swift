@@ -17,7 +17,8 @@ struct MCPTool: Sendable {
 
     /// Writes the tool's entry in the result of `tools/list`.
     func describe(to json: inout JSONWriter) {
-        var (required, optional): ([String: OpenAPISchema], [String: OpenAPISchema]) = ([:], [:])
+        var required: [String: OpenAPISchema] = [:]
+        var optional: [String: OpenAPISchema] = [:]
         for parameter in parameters {
             if parameter.isRequired { required[parameter.name] = parameter.schema }
             optional[parameter.name] = parameter.schema

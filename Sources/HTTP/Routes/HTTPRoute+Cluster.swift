@@ -149,7 +149,8 @@ private struct StatusHandler: HTTPHandler {
     }
 
     private mutating func query(_ list: MemberList, _ call: inout HTTPCall) throws(HTTPProblem) {
-        (self.list, members) = (list, list.members.map(ClusterHealth.MemberHealth.init))
+        self.list = list
+        members = list.members.map(ClusterHealth.MemberHealth.init)
         let mayReadSettings = call.caller.permissions.denial(of: Operation(.configGet)) == nil
         for (index, member) in members.enumerated() where member.isWorthAsking {
             for report in StatusQueries.Report.allCases where report != .settings || mayReadSettings

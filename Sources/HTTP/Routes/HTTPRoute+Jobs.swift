@@ -45,7 +45,8 @@ extension HTTPRoute {
 
     private static var newJob: OpenAPISchema {
         var options = grepOptionSchemas.filter { HTTPJobHandler.options.contains($0.key) }
-        (options["id"], options["pattern"]) = (jobID, OpenAPISchema.string)
+        options["id"] = jobID
+        options["pattern"] = OpenAPISchema.string
         let ttl = OpenAPISchema.integer(in: HTTPJobHandler.lifetimes)
         return .anyOf(
             .object(["action": .enumeration(["compact"])], optional: ["id": jobID]).closed,

@@ -100,13 +100,15 @@ struct PartitionFanOut {
     private var epoch: UInt64 = 0
 
     init(_ coverage: Coverage, fallback: Fallback) {
-        (self.coverage, self.fallback) = (coverage, fallback)
+        self.coverage = coverage
+        self.fallback = fallback
     }
 
     var isFinished: Bool { !shares.contains { $0.isOpen } }
 
     mutating func start(_ partitions: PartitionSet, _ ranking: OwnerRanking) {
-        (wanted, epoch) = (partitions, ranking.epoch)
+        wanted = partitions
+        epoch = ranking.epoch
         assign(partitions, to: coverage, after: Attempts(), ranking)
     }
 
@@ -133,7 +135,8 @@ struct PartitionFanOut {
 
     /// Ends a share without replacing it.
     mutating func abandon(_ index: Int) {
-        (shares[index].state, shares[index].hedgeOf) = (.abandoned, nil)
+        shares[index].state = .abandoned
+        shares[index].hedgeOf = nil
     }
 
     /// Forgets partitions that the work no longer needs, and finishes the shares that had no other.
@@ -200,7 +203,8 @@ extension PartitionFanOut {
         _ index: Int, excluding owners: [NodeID] = [],
         because reason: GrepSummary.IncompleteReason = .unreachable, _ ranking: OwnerRanking
     ) {
-        let (share, hedges) = (shares[index], hedges(of: index))
+        let share = shares[index]
+        let hedges = hedges(of: index)
         invariant(share.state == .asked && share.hedgeOf == nil, "cannot replace \(share)")
         abandon(index)
         for hedge in hedges { shares[hedge].hedgeOf = nil }
@@ -247,7 +251,8 @@ extension PartitionFanOut {
     /// owner has declined them, unless it is part of a quorum.
     mutating func recordWitnesses(in reported: PartitionSet, of index: Int, _ ranking: OwnerRanking)
     {
-        var (partitions, attempts) = (reported, shares[index].attempts)
+        var partitions = reported
+        var attempts = shares[index].attempts
         partitions.formIntersection(shares[index].partitions)
         partitions.subtract(witnesses.reported)
         guard !partitions.isEmpty else { return }
@@ -341,8 +346,12 @@ extension PartitionFanOut {
             report(missing, as: .stale)
             guard !attempts.allowsStale else { return }
             next.allowsStale = true
-        case .widen where !attempts.allowsStale: (next.allowsStale, next.stale) = (true, [])
-        case .widen where !attempts.failed.isEmpty: (next.isFinal, next.failed) = (true, [])
+        case .widen where !attempts.allowsStale:
+            next.allowsStale = true
+            next.stale = []
+        case .widen where !attempts.failed.isEmpty:
+            next.isFinal = true
+            next.failed = []
         case .wait, .widen: return report(missing, as: reason)
         }
         assign(missing, to: coverage, after: next, ranking)
@@ -360,7 +369,8 @@ extension PartitionFanOut {
             })
         report(partial, as: attempts.failure)
         var next = attempts
-        (next.witnesses, next.allowsStale) = ([], true)
+        next.witnesses = []
+        next.allowsStale = true
         assign(partial, to: partialCoverage, after: next, because: attempts.failure, ranking)
         return partial
     }

@@ -25,7 +25,8 @@ struct ConfirmationWindow {
     init(_ hits: HitList, isConfirmed: [Bool]) {
         invariant(
             hits.count == isConfirmed.count, rule: "G5", "\(hits.count) hits need as many states")
-        (self.hits, self.isConfirmed) = (hits, isConfirmed)
+        self.hits = hits
+        self.isConfirmed = isConfirmed
     }
 
     var isEmpty: Bool { next == hits.count }

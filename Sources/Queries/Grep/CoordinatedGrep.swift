@@ -88,7 +88,9 @@ package final class CoordinatedGrep {
         deadline: GrepDeadline, staleTimeout: Duration, batchLimit: BatchLimit,
         hashSeed: UInt64 = 0, now: Instant
     ) {
-        (self.id, self.query, self.start) = (id, query, start)
+        self.id = id
+        self.query = query
+        self.start = start
         let owners: PartitionFanOut.Coverage =
             query.options.searchesAllOwners ? .allOwners : .oneOwner
         fanOut = PartitionFanOut(
@@ -97,9 +99,13 @@ package final class CoordinatedGrep {
         if query.order == .key, query.grouping == nil { fanOut.partialCoverage = .allOwners }
         counts = CountTable(seed: hashSeed)
         merger = HitMerger(sources: 0, order: query.order)
-        (self.session, self.deadline, self.staleTimeout) = (session, deadline, staleTimeout)
+        self.session = session
+        self.deadline = deadline
+        self.staleTimeout = staleTimeout
         self.batchLimit = batchLimit
-        (startedAt, lastUse, lastReply) = (now, now, now)
+        startedAt = now
+        lastUse = now
+        lastReply = now
     }
 
     /// Whether a quorum of each partition is searched, as the query asks or after `raiseToQuorum`.
@@ -127,7 +133,8 @@ package final class CoordinatedGrep {
         merger = HitMerger(sources: sources.count, order: query.order)
         for index in sources.indices { merger.finish(index) }
         counts = CountTable(seed: hashSeed)
-        (collectedBytes, reservedBytes) = (0, 0)
+        collectedBytes = 0
+        reservedBytes = 0
     }
 
     /// Adds a replica's batch to the merge. The partitions that it skipped must have been declined.
@@ -164,7 +171,8 @@ package final class CoordinatedGrep {
     func query(about partitions: PartitionSet) -> GrepQuery {
         var query = query
         query.restriction = query.scope.map(GrepRestriction.init(onReplicas:))
-        (query.partitions, query.renewsTimeout) = (nil, false)
+        query.partitions = nil
+        query.renewsTimeout = false
         if isAtQuorum { query.consistency = .quorum }
         query.prepareForCounting()
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
@@ -225,7 +233,8 @@ package final class CoordinatedGrep {
                 hits.removeLast()
             } else if let line = admitLast(of: &hits) {
                 if isReported { summary.count(totals.encodings) }
-                (lastLine, lastReported) = (line, nil)
+                lastLine = line
+                lastReported = nil
                 hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
             } else {
                 hits.removeLast()
@@ -237,7 +246,8 @@ package final class CoordinatedGrep {
             position = lastReported
         } else if var last = hits.lastPosition(in: query.order), let hit = hits.entries.last {
             let earlier = start?.precedes(last) == false ? start?.matchingLines ?? 0 : 0
-            (last.line, last.matchingLines) = (lastLine, earlier + hit.totals.matchingLines)
+            last.line = lastLine
+            last.matchingLines = earlier + hit.totals.matchingLines
             position = last
         }
         if isStopping, !isDone {
@@ -391,11 +401,14 @@ extension CoordinatedGrep {
     /// Creates the grep that confirms these hits. It has no limits of its own.
     func confirm(_ hits: [UnconfirmedHit], as id: GrepStreamID, now: Instant) -> CoordinatedGrep {
         var query = query(about: PartitionSet())
-        (query.limit, query.maxBytes, query.maxReplyBytes) = (nil, nil, nil)
+        query.limit = nil
+        query.maxBytes = nil
+        query.maxReplyBytes = nil
         let grep = CoordinatedGrep(
             id: id, query: query, start: start, session: session, deadline: deadline,
             staleTimeout: staleTimeout, batchLimit: batchLimit, now: now)
-        (grep.confirming, grep.parent) = (hits, self)
+        grep.confirming = hits
+        grep.parent = self
         confirmation = grep
         return grep
     }

@@ -71,7 +71,8 @@ extension GrepCoordinator {
         _ replica: LocalReplica
     ) {
         guard let topology = context.topology else { return }
-        var (query, start) = (query, GrepPosition?.none)
+        var query = query
+        var start = GrepPosition?.none
         do throws(GrepvineError) {
             try query.checkLimits()
             try query.restriction?.checkConcurrency(
@@ -111,7 +112,8 @@ extension GrepCoordinator {
             session: request.session, deadline: end, staleTimeout: context.timeouts.retry * 2,
             batchLimit: BatchLimit(maximum: 2 * context.limits.searchBatchSize),
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
-        (stream.pendingRequest, stream.span) = (request, context.currentSpan)
+        stream.pendingRequest = request
+        stream.span = context.currentSpan
         stream.compiled = compiled
         stream.charge = QueryCharge(
             user: context.budget.user(of: request.session), bytes: compiled.matcher.compiledBytes)
@@ -154,7 +156,8 @@ extension GrepCoordinator {
         if let replaced = stream.pendingRequest {
             context.reply(.hits(GrepBatch(stream: id.number, hits: [])), to: replaced)
         }
-        (stream.pendingRequest, stream.lastUse) = (request, context.now.instant)
+        stream.pendingRequest = request
+        stream.lastUse = context.now.instant
         stream.deadline.renew(at: context.now.instant)
         stream.batchLimit.record(delay: context.now.instant - stream.lastReply)
         pump(stream, context, replica)
@@ -191,7 +194,8 @@ extension GrepCoordinator {
             return context.reply(finalResponse(of: stream, hits, context), to: request)
         }
         if !hits.isEmpty || stream.deadline.isRenewalDue(at: context.now.instant) {
-            (stream.pendingRequest, stream.lastReply) = (nil, context.now.instant)
+            stream.pendingRequest = nil
+            stream.lastReply = context.now.instant
             context.reply(.hits(GrepBatch(stream: stream.id.number, hits: hits)), to: request)
         }
         requestBatches(stream.id, context)
@@ -237,7 +241,8 @@ extension GrepCoordinator {
         at position: GrepPosition, of query: GrepQuery, _ context: NodeContext
     ) -> String? {
         guard let cluster = context.topology?.clusterID else { return nil }
-        var (position, query) = (position, query)
+        var position = position
+        var query = query
         let start = try? query.resolve(at: context.now.wall, cluster: cluster)
         // If the previous page ended within the same document, add the matching lines that earlier
         // pages returned from it.
@@ -348,7 +353,8 @@ extension GrepCoordinator {
             var message = GrepOpenMessage(
                 partitions: share.partitions, after: after, position: stream.start,
                 query: stream.query(about: share.partitions))
-            (message.allowsStale, message.allowance) = (share.attempts.allowsStale, allowance)
+            message.allowsStale = share.attempts.allowsStale
+            message.allowance = allowance
             // A confirmation is short, and must not fail a grep that was admitted.
             if stream.confirming == nil { message.charge = stream.charge }
             message.unconfirmed = stream.confirming?.filter { hit in
@@ -382,7 +388,8 @@ extension GrepCoordinator {
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (stream, index) = searches[id] else { return }
-        let (share, source) = (stream.shares[index], stream.sources[index])
+        let share = stream.shares[index]
+        let source = stream.sources[index]
         guard share.owner == peer, share.state == .asked, source.isWaiting,
             batch.state.rejection != nil || batch.number == source.batchesReceived
         else { return }
@@ -395,7 +402,8 @@ extension GrepCoordinator {
             return fail(search: id, because: reason, reopens: source.hasResult, context, replica)
         }
         if share.hedgeOf == nil, !batch.skipped.isEmpty {
-            let (skipped, ranking) = (batch.skipped, ranking(cost: stream.cost, context, replica))
+            let skipped = batch.skipped
+            let ranking = ranking(cost: stream.cost, context, replica)
             if epoch < context.epoch { context.sendTopology(to: share.owner) }
             stream.recordKeys(missing: skipped.missingKeys, at: share.owner) {
                 context.topology?.establishedOwners(of: Partition(of: $0)) ?? []
@@ -420,7 +428,8 @@ extension GrepCoordinator {
     ) {
         let grace = context.gossip.gracePeriod
         for index in stream.sources.indices where stream.shares[index].state == .asked {
-            let (owner, source) = (stream.shares[index].owner, stream.sources[index])
+            let owner = stream.shares[index].owner
+            let source = stream.sources[index]
             guard source.isWaiting, source.deadline <= context.linkTime(of: owner) - grace else {
                 continue
             }
@@ -515,7 +524,8 @@ extension GrepCoordinator {
     private func requestNextBatch(_ stream: CoordinatedGrep, _ index: Int, _ context: NodeContext) {
         let owner = stream.shares[index].owner
         var source = stream.sources[index]
-        (source.isWaiting, source.requestedAt) = (true, context.now.instant)
+        source.isWaiting = true
+        source.requestedAt = context.now.instant
         source.deadline = batchDeadline(with: owner, for: stream, context)
         source.allowance = max(source.allowance, context.budget.spareGrepAllowance)
         stream.sources[index] = source
@@ -540,7 +550,8 @@ extension GrepCoordinator {
     private mutating func cancelSearch(
         _ index: Int, of stream: CoordinatedGrep, _ context: NodeContext
     ) {
-        let (id, share) = (stream.sources[index].id, stream.shares[index])
+        let id = stream.sources[index].id
+        let share = stream.shares[index]
         searches[id] = nil
         stream.close(index)
         guard share.state == .asked else { return }
@@ -556,7 +567,8 @@ extension GrepCoordinator {
     private mutating func hedge(
         _ stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let (minDelay, now) = (context.timeouts.grepHedge, context.now.instant)
+        let minDelay = context.timeouts.grepHedge
+        let now = context.now.instant
         let slow = stream.sources.indices.filter {
             stream.slowTime(of: $0, minDelay: minDelay) ?? .distantFuture <= now
         }
@@ -1198,7 +1210,8 @@ extension GrepCoordinator {
     package func requestBatches(_ id: GrepStreamID, _ context: NodeContext) {
         guard let stream = streams[id], !context.budget.isWaiting(stream.holder) else { return }
         let missing = stream.parts.reduce(0) { $0 + $1.missingBytes }
-        let (bytes, holder) = (stream.parts.reduce(missing) { $0 + $1.heldBytes }, stream.holder)
+        let bytes = stream.parts.reduce(missing) { $0 + $1.heldBytes }
+        let holder = stream.holder
         if missing > 0 {
             let isReserved =
                 stream.pendingRequest == nil
@@ -1220,7 +1233,9 @@ extension GrepCoordinator {
 
     /// Frees the memory of an idle grep that keeps others waiting.
     private mutating func checkMemory(of stream: CoordinatedGrep, _ context: NodeContext) {
-        let (grep, now, timeout) = (stream.root, context.now.instant, ClientEviction.stallTimeout)
+        let grep = stream.root
+        let now = context.now.instant
+        let timeout = ClientEviction.stallTimeout
         guard now - max(grep.lastUse, grep.lastReply) >= timeout else { return }
         if grep.pendingRequest == nil {
             guard context.budget.starvation(causedBy: grep.session, at: now) >= timeout
@@ -1294,7 +1309,8 @@ extension CoordinatedGrep {
 
     /// A margin of an eighth saves the following hits of about the same size a round trip.
     private func missingAllowance(of index: Int) -> Int {
-        let (needed, allowance) = (sources[index].neededBytes, sources[index].allowance)
+        let needed = sources[index].neededBytes
+        let allowance = sources[index].allowance
         return needed > allowance ? needed + needed / 8 - allowance : 0
     }
 }

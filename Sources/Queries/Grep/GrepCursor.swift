@@ -53,16 +53,20 @@ package struct GrepCursor: Equatable {
 
     init(_ position: GrepPosition, notBefore: GrepvineTime?, before: GrepvineTime? = nil) {
         self.position = position
-        (self.notBefore, self.before) = (notBefore, before)
+        self.notBefore = notBefore
+        self.before = before
     }
 
     /// A hash of the query that is the same for all its pages. It omits the limits and the fields
     /// that the cursor carries, which may change between pages.
     private static func fingerprint(of query: GrepQuery, _ cluster: NodeID) -> UInt64 {
         var query = query
-        (query.limit, query.cursor) = (nil, nil)
-        (query.maxBytes, query.maxReplyBytes) = (nil, nil)
-        (query.atLeast, query.renewsTimeout) = ([], false)
+        query.limit = nil
+        query.cursor = nil
+        query.maxBytes = nil
+        query.maxReplyBytes = nil
+        query.atLeast = []
+        query.renewsTimeout = false
         let anyTime = GrepvineTime(milliseconds: 1)
         query.filter.resolveAges(at: anyTime)
         if query.filter.notBefore != nil { query.filter.notBefore = anyTime }
@@ -91,7 +95,8 @@ extension GrepQuery {
         filter.resolveAges(at: now)
         guard let text = cursor.take() else { return nil }
         let cursor = try GrepCursor(text, for: self, cluster: cluster)
-        (filter.notBefore, filter.before) = (cursor.notBefore, cursor.before)
+        filter.notBefore = cursor.notBefore
+        filter.before = cursor.before
         return cursor.position
     }
 }

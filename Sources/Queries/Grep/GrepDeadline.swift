@@ -23,7 +23,8 @@ struct GrepDeadline {
     mutating func recordProgress() { hasProgressed = true }
 
     mutating func renew(at now: Instant) {
-        (current, hasProgressed) = (min(now + timeout, latest), false)
+        current = min(now + timeout, latest)
+        hasProgressed = false
     }
 
     /// Whether the waiting client should get a batch even if it is empty. Three quarters of the

@@ -94,8 +94,12 @@ package struct FlushCoordinator {
             max(context.clock.latest, HybridTimestamp(context.now.wall)).wall + .milliseconds(1)
         let limit = HybridTimestamp(latest).partialLimit(round: flushID)
         _ = context.clock.observe(limit, at: context.now.wall)
-        (flush.limit, flush.slow, flush.isOverdue) = (limit, flush.waiting, false)
-        (flush.asked, flush.waiting, flush.acknowledged) = ([context.id], [context.id], [])
+        flush.limit = limit
+        flush.slow = flush.waiting
+        flush.isOverdue = false
+        flush.asked = [context.id]
+        flush.waiting = [context.id]
+        flush.acknowledged = []
         pending[flushID] = flush
         askMembers(flushID, context)
         flushLocally(upTo: limit, flushID, for: context.id, context, replica)
@@ -175,7 +179,8 @@ package struct FlushCoordinator {
         _ reply: FlushReplyMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let (flushID, peer) = (envelope.request, envelope.sender)
+        let flushID = envelope.request
+        let peer = envelope.sender
         guard let flush = pending[flushID], (flush.limit != nil) == (reply == .dropped),
             pending[flushID]?.waiting.remove(peer) != nil
         else { return }

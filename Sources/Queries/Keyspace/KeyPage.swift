@@ -34,7 +34,8 @@ final class KeyPage {
     private(set) var keys: [GrepvineKey] = []
 
     init(_ request: Request, from cursor: ScanCursor) {
-        (self.request, self.cursor) = (request, cursor)
+        self.request = request
+        self.cursor = cursor
         // A lookup by prefix can begin only with a whole partition.
         let isSingle = request.isSinglePartition || request.prefixes != nil && cursor.position != 0
         last = isSingle ? cursor.partition : Partition.all[Partition.count - 1]
@@ -73,14 +74,18 @@ final class KeyPage {
             last = first
             return result.cursor
         } else if next <= last {
-            (last, resume) = (next, (result.cursor, owner))
+            last = next
+            resume = (result.cursor, owner)
         }
         return nil
     }
 
     /// Leaves a partition after the first, and all that follow it, to the next page.
     func end(before partition: Partition) {
-        if partition <= last { (last, resume) = (Partition(number: partition.number - 1), nil) }
+        if partition <= last {
+            last = Partition(number: partition.number - 1)
+            resume = nil
+        }
     }
 }
 

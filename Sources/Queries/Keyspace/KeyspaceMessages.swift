@@ -64,7 +64,8 @@ extension KeyspaceQueryResult: DecodablePeerMessage, WireStruct {
         _ totals: [GrepvineContentType: PrefixStatistics.Totals], _ ranking: KeyRanking
     ) {
         self.init(count: count, keys: keys, cursor: cursor)
-        (self.totals, self.ranking) = (totals, ranking)
+        self.totals = totals
+        self.ranking = ranking
     }
 }
 

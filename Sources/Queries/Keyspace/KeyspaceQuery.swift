@@ -27,7 +27,9 @@ final class KeyspaceQuery {
     private var knownShares = 0
 
     init(_ work: Work, _ request: RequestID, isAtQuorum: Bool = false, deadline: Instant) {
-        (self.work, self.request, self.deadline) = (work, request, deadline)
+        self.work = work
+        self.request = request
+        self.deadline = deadline
         fanOut = PartitionFanOut(isAtQuorum ? .quorum : .oneOwner, fallback: .widen)
     }
 

@@ -69,7 +69,8 @@ extension KeyspaceQueryCoordinator {
             return takeLocalStep(of: index, in: query, context, replica)
         }
         let id = KeyspaceStepID(context.nextID())
-        (steps[id], query.steps[index]) = ((query, index), id)
+        steps[id] = (query, index)
+        query.steps[index] = id
         let remaining = query.deadline - context.now.instant
         // An owner normally replies within milliseconds, so another is tried after this interval.
         var delay = context.timeouts.retry
@@ -172,7 +173,8 @@ extension KeyspaceQueryCoordinator {
     private mutating func finish(
         _ query: KeyspaceQuery, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let (request, waiting) = (query.request, query.fanOut.shares.filter(\.isOpen))
+        let request = query.request
+        let waiting = query.fanOut.shares.filter(\.isOpen)
         if let partition = query.blockingPartition {
             return fail(query, at: partition, context, replica)
         }
@@ -369,12 +371,14 @@ extension KeyspaceQueryCoordinator {
     private func listLocally(_ page: KeyPage, _ context: NodeContext, _ replica: LocalReplica)
         -> [Partition]
     {
-        let (scan, first) = (page.request, page.first)
+        let scan = page.request
+        let first = page.first
         let source = issuer(of: page, context) ?? context.id
         var keys = LocalKeyPage(
             limit: localLimit(of: scan, context, replica), kind: scan.kind, prefixes: scan.prefixes,
             at: context.now.wall)
-        var (remaining, localCount): ([Partition], Int) = ([], 0)
+        var remaining: [Partition] = []
+        var localCount: Int = 0
         let start = page.start(on: source, context)
         let resume = keys.fill(from: start, through: page.last, of: replica.store) { partition in
             guard partition == first || isInScope(partition, of: scan, context, replica) else {
@@ -407,7 +411,8 @@ extension KeyspaceQueryCoordinator {
             context.configuration.respMode == .proxy, let topology = context.topology,
             topology.replicas < topology.members.count
         else { return limit }
-        let (replicas, members) = (topology.replicas, topology.members.count)
+        let replicas = topology.replicas
+        let members = topology.members.count
         let perPartition = replica.store.recordCount * members / (replicas * Partition.count)
         return min(limit, max(limit * replicas / members, perPartition + 1))
     }
@@ -463,7 +468,8 @@ extension KeyspaceQueryCoordinator {
 
     private func checkLimits(of query: StatisticsQuery) throws(GrepvineError) {
         let running = pendingQueries.compactMap(\.statistics).map(\.restriction)
-        let (kind, limit) = ("concurrent requests for statistics", Self.maxConcurrentStatistics)
+        let kind = "concurrent requests for statistics"
+        let limit = Self.maxConcurrentStatistics
         try query.restriction?.checkConcurrency(of: kind, among: running)
         guard running.count >= limit else { return }
         throw .notApplied(.overloaded, "too many \(kind) on this node, the limit is \(limit)")
@@ -530,7 +536,8 @@ extension KeyspaceQueryCoordinator {
             context.metrics.listedRecords += UInt64(totals.visited)
             let stale = partitions.elements.count { replica.state(of: $0, context) != .inSync }
             var result = KeyspaceQueryResult(count: UInt64(stale), cursor: resume ?? 0)
-            (result.totals, result.ranking) = (totals.types, totals.ranking())
+            result.totals = totals.types
+            result.ranking = totals.ranking()
             return result
         }
     }

@@ -24,7 +24,9 @@ struct LocalKeyTotals {
     private static let maxFolderLength = 256
 
     init(_ query: StatisticsQuery, at time: GrepvineTime) {
-        (self.query, prefixes, self.time) = (query, KeyPrefixes([query.prefix]), time)
+        self.query = query
+        prefixes = KeyPrefixes([query.prefix])
+        self.time = time
     }
 
     /// Counts the keys of some partitions from the hash `cursor`, which is 0 in the first step.
@@ -40,7 +42,8 @@ struct LocalKeyTotals {
         for (index, partition) in partitions.elements.enumerated() {
             let start = max(cursor, ScanCursor.start(of: partition))
             guard visited < limit else { return start }
-            let (earlier, ranked) = (types, sizes.count)
+            let earlier = types
+            let ranked = sizes.count
             guard let resume = scan(partition, from: start, in: store) else { continue }
             if index == 0 { return resume }
             types = earlier
@@ -103,7 +106,8 @@ struct LocalKeyTotals {
     }
 
     private mutating func add(_ record: RecordView, in store: borrowing RecordStore) {
-        let (key, type) = (record.key, record.contentType)
+        let key = record.key
+        let type = record.contentType
         guard record.isLive(at: time), !type.isHidden, key.starts(with: query.prefix),
             query.restriction?.scope?.contains(key.bytes) ?? true
         else { return }

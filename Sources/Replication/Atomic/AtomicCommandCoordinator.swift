@@ -49,9 +49,9 @@ package struct AtomicCommandCoordinator: ~Copyable {
         _ queued: QueuedCommand, on key: GrepvineKey, minWindow: Int64 = 0, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let (partition, level, now) = (
-            Partition(of: key), queued.command.level, context.now.instant
-        )
+        let partition = Partition(of: key)
+        let level = queued.command.level
+        let now = context.now.instant
         var target = level == .all ? nil : context.healthyFirstOwner(of: partition, replica)
         var queued = queued
         var ownerCount = context.routes.ownerCount(of: partition)
@@ -436,8 +436,10 @@ extension AtomicCommandCoordinator {
         compute command: AtomicCommand, on key: GrepvineKey, _ id: RequestID, until end: Instant,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        var (command, needsToken) = (command, false)
-        let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit(context))
+        var command = command
+        var needsToken = false
+        let count = replica.store.expiringInternalKeys
+        let limit = systemRecordLimit(context)
         switch ComputeCommand(command.arguments) {
         case .acquire where count >= 2 * limit:
             let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"

@@ -51,7 +51,8 @@ package final class CommandQueue {
         var isEvicted = false
         /// The names of the new chunks that replicas may have stored, and of those that the new
         /// record no longer references.
-        var (addedChunks, droppedChunks): ([[UInt8]], [[UInt8]]) = ([], [])
+        var addedChunks: [[UInt8]] = []
+        var droppedChunks: [[UInt8]] = []
 
         var isAccepting: Bool { if case .accepting = stage { true } else { false } }
 
@@ -162,10 +163,15 @@ package final class CommandQueue {
     func reset(to key: GrepvineKey, _ hash: KeyHash) {
         invariant(
             state == .idle && waiting.isEmpty, "a queue is reused only after its last command")
-        (self.key, self.hash) = (key, hash)
+        self.key = key
+        self.hash = hash
         span = nil
-        (needsPromise, hasStalePeer, wasOutOfSpace) = (false, false, false)
-        (versionWithMissingChunks, conflicts, chunkBytesLoaded) = (nil, 0, 0)
+        needsPromise = false
+        hasStalePeer = false
+        wasOutOfSpace = false
+        versionWithMissingChunks = nil
+        conflicts = 0
+        chunkBytesLoaded = 0
     }
 
     func beginRound(of count: Int) -> Round {
@@ -188,9 +194,16 @@ package final class CommandQueue {
         if !round.isAccepting { round.result = Evaluation() }
         round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
         round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
-        (round.stage, round.ballot, round.base, round.overwritten) = (.reading(nil), nil, nil, 0)
-        (round.rewrites, round.fenceLimit, round.isEvicted) = (false, .zero, false)
-        (round.loadedChunks, round.addedChunks, round.droppedChunks) = ([:], [], [])
+        round.stage = .reading(nil)
+        round.ballot = nil
+        round.base = nil
+        round.overwritten = 0
+        round.rewrites = false
+        round.fenceLimit = .zero
+        round.isEvicted = false
+        round.loadedChunks = [:]
+        round.addedChunks = []
+        round.droppedChunks = []
     }
 }
 

@@ -58,7 +58,8 @@ struct CommandQueues {
         let successor = CommandQueue(slot: queue.slot)
         successor.reset(to: queue.key, queue.hash)
         swap(&successor.waiting, &queue.waiting)
-        (slots[queue.slot], queue.isDetached) = (successor, true)
+        slots[queue.slot] = successor
+        queue.isDetached = true
         advance(successor)
     }
 
@@ -76,14 +77,18 @@ struct CommandQueues {
         guard hasReady else { return nil }
         if taken == starting.indices.count {
             swap(&starting, &ready)
-            (ready, taken) = (ready.take(), 0)
+            ready = ready.take()
+            taken = 0
         }
         taken += 1
         return slots[Int(starting.item(taken - 1, in: store).id)]
     }
 
     mutating func releaseSpareCapacity() {
-        if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
+        if index.hasSpareCapacity {
+            index = SlotIndex()
+            slots = []
+        }
     }
 
     private mutating func insert(_ key: GrepvineKey, _ indexKey: UInt64, _ hash: KeyHash) -> Int {

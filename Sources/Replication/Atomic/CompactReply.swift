@@ -21,14 +21,22 @@ struct CompactReply {
     /// Returns nil if the reply has no compact encoding.
     init?(_ reply: CommandReply, _ version: GrepvineVersion) {
         switch reply {
-        case .ok: (tag, size) = (.ok, Self.headerSize)
-        case .null: (tag, size) = (.null, Self.headerSize)
-        case .integer: (tag, size) = (.integer, Self.headerSize + 8)
+        case .ok:
+            tag = .ok
+            size = Self.headerSize
+        case .null:
+            tag = .null
+            size = Self.headerSize
+        case .integer:
+            tag = .integer
+            size = Self.headerSize + 8
         case .bytes(let bytes) where bytes.count <= ReplyCache.maxReplySize - Self.headerSize:
-            (tag, size) = (.bytes, Self.headerSize + bytes.count)
+            tag = .bytes
+            size = Self.headerSize + bytes.count
         default: return nil
         }
-        (self.reply, self.version) = (reply, version)
+        self.reply = reply
+        self.version = version
     }
 
     func write(to writer: inout ByteWriter) {

@@ -40,8 +40,10 @@ enum ForwardBatchMessage {
 
 extension ForwardBatchMessage.Item {
     static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        let (sentAt, maxBallot) = try (body.read(UInt64.self), body.read(UInt64.self))
-        let (timeout, key) = try (body.read(UInt32.self), body.read(GrepvineKey.self))
+        let sentAt = try body.read(UInt64.self)
+        let maxBallot = try body.read(UInt64.self)
+        let timeout = try body.read(UInt32.self)
+        let key = try body.read(GrepvineKey.self)
         let command = AtomicCommand(try ArgumentVector.read(from: &body))
         guard command.argumentCount <= MsgpackValidator.defaultLimit else {
             throw MalformedMessage()

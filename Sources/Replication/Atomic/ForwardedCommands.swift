@@ -97,7 +97,8 @@ struct ForwardedCommands {
     /// Returns the IDs of the commands that are due, ascending, and cancels their checks.
     mutating func takeDue(at now: Instant) -> [UInt64] {
         guard nextCheck <= now else { return [] }
-        var (due, next): ([UInt64], Instant) = ([], .distantFuture)
+        var due: [UInt64] = []
+        var next: Instant = .distantFuture
         for slot in slots.indices {
             guard let time = slots[slot]?.checkAt, let id = slots[slot]?.requestID else { continue }
             guard time <= now else {
@@ -108,7 +109,10 @@ struct ForwardedCommands {
             due.append(id)
         }
         nextCheck = max(next, now + Self.resolution)
-        if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
+        if index.hasSpareCapacity {
+            index = SlotIndex()
+            slots = []
+        }
         return due.sorted()
     }
 }

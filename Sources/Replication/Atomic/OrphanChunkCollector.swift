@@ -38,7 +38,8 @@ package struct OrphanChunkCollector {
                 unreferencedSince[key] = nil
             }
         }
-        var (due, chunks): ([GrepvineKey], Int) = ([], 0)
+        var due: [GrepvineKey] = []
+        var chunks: Int = 0
         while due.count < Self.maxChecksPerScan.collections, chunks < Self.maxChecksPerScan.chunks,
             let next = remaining.popLast()
         {
@@ -120,7 +121,8 @@ extension OrphanChunkCollector {
     private mutating func scan(
         _ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let (partition, now) = (Partition(of: key), context.now.instant)
+        let partition = Partition(of: key)
+        let now = context.now.instant
         guard context.isEstablishedOwner(of: partition),
             replica.state(of: partition, context).countsForQuorum
         else {

@@ -295,7 +295,8 @@ package struct PaxosPromises: ~Copyable, Sendable {
             guard let position = slots[slot].preempted.firstIndex(of: ballot) else { return false }
             slots[slot].preempted.remove(at: position)
         } else if let earlier = slots[slot].preempted.popLast() {
-            (slots[slot].ballot, slots[slot].transaction) = (earlier, nil)
+            slots[slot].ballot = earlier
+            slots[slot].transaction = nil
             freed.append(hash)
         } else {
             remove(hash)
@@ -316,12 +317,16 @@ package struct PaxosPromises: ~Copyable, Sendable {
         index.remove(hash.bits, slot: slot)
         checkpointBytes -= slots[slot].checkpointBytes
         if hasProvisionalKeys { provisional.remove(hash) }
-        (slots[slot].isOpen, slots[slot].key) = (false, GrepvineKey([]))
+        slots[slot].isOpen = false
+        slots[slot].key = GrepvineKey([])
         freed.append(hash)
         invariant(
             !isEmpty || provisional.isEmpty && checkpointBytes == 0, rule: "C2",
             "a key is provisional, and takes space in a checkpoint, only while it is promised")
-        if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
+        if index.hasSpareCapacity {
+            index = SlotIndex()
+            slots = []
+        }
     }
 
     /// Returns the keys (ascending) and the transactions whose promises have been open, and not

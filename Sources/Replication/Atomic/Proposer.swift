@@ -206,7 +206,8 @@ package struct Proposer: ~Copyable {
         guard let queue = queues[key] else {
             invariantFailure("a round awaits the read of '\(key)'")
         }
-        let (round, copy) = (queue.round, takeLocalCopy(of: queue.round))
+        let round = queue.round
+        let copy = takeLocalCopy(of: queue.round)
         if rewrites { round.rewrites = true }
         if case .failed(let quorumFailure) = outcome {
             return abortRound(of: queue, context.failure(for: quorumFailure), context, replica)
@@ -392,7 +393,9 @@ package struct Proposer: ~Copyable {
         count -= round.batch.count
         invariant(count >= 0, rule: "C6", "no command is finished twice")
         queue.endRound()
-        (queue.needsPromise, queue.conflicts, queue.chunkBytesLoaded) = (false, 0, 0)
+        queue.needsPromise = false
+        queue.conflicts = 0
+        queue.chunkBytesLoaded = 0
         queues.advance(queue)
     }
 
@@ -422,7 +425,8 @@ package struct Proposer: ~Copyable {
             }
         }
         queue.endRound()
-        (queue.needsPromise, queue.chunkBytesLoaded) = (false, 0)
+        queue.needsPromise = false
+        queue.chunkBytesLoaded = 0
         queues.advance(queue)
         return true
     }
@@ -461,7 +465,9 @@ package struct Proposer: ~Copyable {
         _ round: CommandQueue.Round, of queue: CommandQueue, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> CommandQueue.LocalCopy? {
-        var (mayWrite, isBlind, size) = (false, true, 0)
+        var mayWrite = false
+        var isBlind = true
+        var size = 0
         for index in round.batch.indices {
             let command = round.batch[index].command
             mayWrite = mayWrite || command.mayWrite
@@ -545,11 +551,13 @@ package struct Proposer: ~Copyable {
         if let chunks {
             queue.chunkBytesLoaded = chunks.bytesRead
             if !chunks.isComplete {
-                (value, hasChanged) = (round.result.before, false)
+                value = round.result.before
+                hasChanged = false
                 round.result.missingChunks = chunks.namesToLoad(of: value)
             }
         }
-        (round.result.version, round.result.after) = (version, value)
+        round.result.version = version
+        round.result.after = value
         round.result.hasChanged = hasChanged
         round.result.isBelowFence = version < round.fenceLimit
     }
@@ -592,7 +600,8 @@ package struct Proposer: ~Copyable {
                 }
                 let effect = mutation.apply(to: &value, now: context.now.wall)
                 if effect.contains(.written) {
-                    (hasChanged, lastMutation) = (true, (round.replies.count, value))
+                    hasChanged = true
+                    lastMutation = (round.replies.count, value)
                 }
                 round.replies.append(.integer(effect.rawValue))
                 continue
@@ -712,7 +721,8 @@ package struct Proposer: ~Copyable {
         _ result: CommandQueue.Evaluation, of queue: CommandQueue, under ballot: GrepvineVersion,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let (round, key) = (queue.round, queue.key)
+        let round = queue.round
+        let key = queue.key
         invariant(
             !ballot.isComputeBallot
                 || round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite },
@@ -750,7 +760,8 @@ package struct Proposer: ~Copyable {
         if outcome.mayHaveStored { queue.round.addedChunks.append(name) }
         // No record references the chunk yet, so the command has had no effect.
         if let failure = outcome.failure(context)?.with(.notApplied) {
-            (writes.failure, writes.unsent) = (failure, [])
+            writes.failure = failure
+            writes.unsent = []
         }
         writes.outstanding -= 1
         guard writes.sendNext(context) == nil, writes.outstanding == 0 else { return }
@@ -787,7 +798,8 @@ package struct Proposer: ~Copyable {
     ) -> Bool {
         let now = context.now.instant
         if nextRotation <= now {
-            (receivedBefore, received) = (received, [])
+            receivedBefore = received
+            received = []
             // A duplicate of a frame is not delayed for longer than this.
             nextRotation = now + context.timeouts.operation * 2
         }

@@ -47,7 +47,9 @@ package struct QueuedCommand {
     var needsProposer = false
 
     package init(_ command: AtomicCommand, for requester: Requester, until deadline: Instant) {
-        (self.command, self.requester, self.deadline) = (command, requester, deadline)
+        self.command = command
+        self.requester = requester
+        self.deadline = deadline
     }
 
     package init(_ mutation: Mutation, for client: ClientWrite) {

@@ -85,7 +85,8 @@ package struct ReplyCache {
 
     private mutating func rotate(_ now: Instant) {
         droppedUpTo = max(droppedUpTo, previous.newest)
-        (previous, recent) = (recent, Log())
+        previous = recent
+        recent = Log()
         lastRotation = now
         table = nil
         indexedBytes = 0

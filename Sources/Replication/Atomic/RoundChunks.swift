@@ -12,7 +12,8 @@ final class RoundChunkReads {
     var isIncomplete = false
 
     init(_ names: [[UInt8]], root: ReadCoordinator.Outcome) {
-        (self.names, self.root) = (Set(names), root)
+        self.names = Set(names)
+        self.root = root
     }
 }
 
@@ -28,7 +29,9 @@ final class RoundChunkWrites {
 
     init(_ chunks: [(chunk: Record, base: GrepvineKey)], root: Record, _ admission: WriteAdmission)
     {
-        (unsent, self.root, self.admission) = (chunks, root, admission)
+        unsent = chunks
+        self.root = root
+        self.admission = admission
     }
 
     /// Starts the next write, and returns its size in bytes; nil if none is left.

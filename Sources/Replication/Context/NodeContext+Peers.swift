@@ -286,7 +286,8 @@ extension NodeContext {
     func healthyFirstOwner(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
         let owners = routes.ownerCount(of: partition)
         let local = isOwner(of: partition) ? owners - 1 : -1
-        var (reachable, first) = (0, (preference: Int.max, peer: -1))
+        var reachable = 0
+        var first = (preference: Int.max, peer: -1)
         for position in 0..<owners {
             let owner = routes.owner(position, of: partition)
             guard position == local || owner.peer >= 0 && peers.isReachable(at: owner.peer)

@@ -331,7 +331,8 @@ extension NodeContext {
         if !isFirst {
             if votes != nil { votes = RegisterVotes() }
         } else if new.member(id)?.bootEpoch == bootEpoch || new.members.count == 1 {
-            (votes, topologyVerifiedAt) = (votes ?? RegisterVotes(), .start)
+            votes = votes ?? RegisterVotes()
+            topologyVerifiedAt = .start
         }
         time.members = new.members.count { $0.state != .joining }
         time.evaluate(at: now.instant)
@@ -340,7 +341,9 @@ extension NodeContext {
 
     /// Sends requests to the owners that the topology names.
     func route(by new: Topology) {
-        (topology, epoch, minOwnerCount) = (new, new.epoch, new.ownersPerPartition)
+        topology = new
+        epoch = new.epoch
+        minOwnerCount = new.ownersPerPartition
         if new.members.count > 1 { isSoleOwner = false }
         rebuildRoutes()
     }
@@ -358,7 +361,10 @@ extension NodeContext {
     }
 
     /// Stops voting and trusting the topology, because a previous boot may have gone further.
-    package func forgetVotes() { (votes, topologyVerifiedAt) = (nil, nil) }
+    package func forgetVotes() {
+        votes = nil
+        topologyVerifiedAt = nil
+    }
 
     /// Records that the topology is at least as new as that of any previous boot (rule M4).
     func markTopologyVerified() {

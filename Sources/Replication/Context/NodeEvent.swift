@@ -198,7 +198,9 @@ package struct KeyspaceQueryResult: Hashable, Sendable {
     package var ranking = KeyRanking()
 
     package init(count: UInt64 = 0, keys: [GrepvineKey] = [], cursor: UInt64 = 0) {
-        (self.count, self.keys, self.cursor) = (count, keys, cursor)
+        self.count = count
+        self.keys = keys
+        self.cursor = cursor
     }
 
     /// The reply of a node that is not an established owner, is recovering or may have missed
@@ -213,7 +215,9 @@ package struct PublishedMessage: Hashable, Sendable {
     package var payload: [UInt8]
 
     package init(channel: [UInt8], pattern: [UInt8]? = nil, payload: [UInt8]) {
-        (self.channel, self.pattern, self.payload) = (channel, pattern, payload)
+        self.channel = channel
+        self.pattern = pattern
+        self.payload = payload
     }
 }
 

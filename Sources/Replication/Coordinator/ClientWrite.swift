@@ -24,8 +24,12 @@ package struct ClientWrite {
         retrying version: GrepvineVersion? = nil,
         until deadline: Instant
     ) {
-        (self.request, self.key, self.level) = (request, key, level)
-        (self.deadline, self.version, mayHaveStored) = (deadline, version, version != nil)
+        self.request = request
+        self.key = key
+        self.level = level
+        self.deadline = deadline
+        self.version = version
+        mayHaveStored = version != nil
     }
 
     func finish(

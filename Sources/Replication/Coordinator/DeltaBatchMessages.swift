@@ -22,8 +22,12 @@ enum DeltaBatchMessage {
                 let hash = reader.word(), let head = reader.string(), let delta = reader.string(),
                 let suffix = AcceptBatchMessage.Suffix(from: &reader)
             else { return nil }
-            (self.baseKey, baseVersion, baseHash) = (baseKey, version, hash)
-            (self.head, self.delta, self.suffix) = (head, delta, suffix)
+            self.baseKey = baseKey
+            baseVersion = version
+            baseHash = hash
+            self.head = head
+            self.delta = delta
+            self.suffix = suffix
         }
 
         /// Returns whether `base` is the record from which the sender computed the delta.

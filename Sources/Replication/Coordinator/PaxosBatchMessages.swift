@@ -51,7 +51,9 @@ enum AcceptBatchMessage {
         let replies: UnsafeRawBufferPointer
 
         init(_ admission: WriteAdmission, base: GrepvineVersion?, replies: UnsafeRawBufferPointer) {
-            (self.admission, self.base, self.replies) = (admission, base, replies)
+            self.admission = admission
+            self.base = base
+            self.replies = replies
         }
 
         init?(from reader: inout BatchFrameReader) {
@@ -67,9 +69,8 @@ enum AcceptBatchMessage {
         init(after record: RecordView) {
             let start = record.start + record.size
             let baseSize = (start + 1).load(as: UInt8.self) == 1 ? 16 : 0
-            let (base, replies) = (
-                UnsafeRawBufferPointer(start: start + 2, count: baseSize), start + 2 + baseSize
-            )
+            let base = UnsafeRawBufferPointer(start: start + 2, count: baseSize)
+            let replies = start + 2 + baseSize
             let count = UInt32(littleEndian: replies.loadUnaligned(as: UInt32.self))
             self.init(
                 WriteAdmission(rawValue: start.load(as: UInt8.self)) ?? .ordinary,

@@ -74,7 +74,8 @@ extension PendingWrite {
     func messageBody(_ admission: WriteAdmission, id: UInt64, isFirst: Bool) -> [UInt8] {
         guard let base else {
             var message = WriteMessage(expected: expected, ballot: ballot)
-            (message.admission, message.isWeak) = (admission, coordinator.isWeak)
+            message.admission = admission
+            message.isWeak = coordinator.isWeak
             return message.encoded(with: record, replies: forwardedReplies)
         }
         return forwardedReplies.withUnsafeBytes { replies in

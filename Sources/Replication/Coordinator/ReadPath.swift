@@ -251,7 +251,8 @@ package struct ReadPath: ~Copyable {
             context.recordReply(from: owner, after: context.now.instant - startedAt)
         }
         // A duplicate version-only reply does not satisfy an outstanding request for the value.
-        let (isComplete, isFinal) = (reply.isComplete, reply.answersValueRequest)
+        let isComplete = reply.isComplete
+        let isFinal = reply.answersValueRequest
         generalPath[id]?.outstanding.removeAll {
             $0.owner == owner && (isFinal || !$0.wantsValue)
         }
@@ -348,7 +349,8 @@ package struct ReadPath: ~Copyable {
             }
             return
         }
-        let (now, next) = (context.now.instant, context.now.instant + context.timeouts.retry)
+        let now = context.now.instant
+        let next = context.now.instant + context.timeouts.retry
         context.timers.add(
             .read(ReadID(id)), due: now < read.deadline ? min(read.deadline, next) : next)
         generalPath[id]?.startedAt = nil
@@ -1023,11 +1025,15 @@ extension ReadPath {
         var lowestRank = Int.max
         for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
-            let (ownerIndex, peer) = (owner.preference, owner.peer)
+            let ownerIndex = owner.preference
+            let peer = owner.peer
             guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
-            if rank < lowestRank { (best, lowestRank) = ((ownerIndex, peer), rank) }
+            if rank < lowestRank {
+                best = (ownerIndex, peer)
+                lowestRank = rank
+            }
         }
         return best
     }
@@ -1051,7 +1057,8 @@ extension ReadPath {
         defer { context.enter(outer) }
         let size = 2 + key(of: index).count + Int(read.prepareSize)
         let item = UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size)
-        let (kind, id) = (read.requestKind(forValue: read.awaitsValue), fastPath.id(at: index))
+        let kind = read.requestKind(forValue: read.awaitsValue)
+        let id = fastPath.id(at: index)
         context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, item)
     }
 
@@ -1231,7 +1238,8 @@ extension ReadPath {
             fastPath.finish(at: index)
             return readOnGeneralPath(request, context, replica)
         }
-        let (request, deadline) = (fastPath[index].request, fastPath[index].deadline)
+        let request = fastPath[index].request
+        let deadline = fastPath[index].deadline
         let level = fastPath[index].level
         let key = GrepvineKey(Array(key(of: index)))
         let command = fastPath[index].command.map { commands.take($0) }

@@ -42,7 +42,8 @@ package struct WritePath: ~Copyable {
         invariant(
             mutation.isBlind || client.version != nil, rule: "W7",
             "a write that depends on the stored record is a round")
-        let (partition, level) = (Partition(of: client.key), client.level)
+        let partition = Partition(of: client.key)
+        let level = client.level
         let version = client.version ?? context.clock.next(at: context.now.wall)
         var record = Record.tombstone(client.key, version)
         var ttl: Duration?
@@ -110,7 +111,8 @@ package struct WritePath: ~Copyable {
     package mutating func write(
         _ write: PendingWrite, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let (owners, level) = (write.coordinator.owners, write.coordinator.level)
+        let owners = write.coordinator.owners
+        let level = write.coordinator.level
         if let quorumFailure = QuorumFailure.ifUnavailable(
             owners: owners, rule: write.coordinator.rule, level: level,
             local: write.coordinator.local, isLive: { context.isReachable($0) })
@@ -227,7 +229,10 @@ package struct WritePath: ~Copyable {
     /// the promise, since the fence needs a majority.
     private mutating func scheduleResend(_ id: UInt64, _ context: NodeContext) {
         guard let write = generalPath[id], !write.isResendScheduled else { return }
-        generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
+        generalPath.update(id) {
+            $0.isResendScheduled = true
+            $0.resends = write.resends + 1
+        }
         let delay = context.quorumRoundTrip * (1 << min(write.resends, 8))
         let limit = max(context.timeouts.retry / 8, context.quorumRoundTrip)
         context.schedule(.writeRetry(WriteID(id)), after: min(delay, limit))
@@ -384,7 +389,8 @@ extension WritePath {
         to write: PendingWrite, _ context: NodeContext, _ replica: LocalReplica
     ) -> WriteCoordinator.Reply? {
         guard write.coordinator.isLocalWriteDeferred else { return nil }
-        let (version, hash) = (write.coordinator.version, replica.store.hash(of: write.key))
+        let version = write.coordinator.version
+        let hash = replica.store.hash(of: write.key)
         let stored = replica.store.find(write.key)?.version ?? .zero
         let wasStored = replica.wasStored(
             version, in: write.partition, isFromThisBoot: true, context)
@@ -480,7 +486,9 @@ extension WritePath {
         write.coordinator.reroute(
             to: owners, rule: context.quorumRule(of: write.partition), local: local,
             destination: context.topology?.move(of: write.partition)?.destination)
-        (write.startedAt, write.isResendScheduled, write.isReadingOutcome) = (nil, false, false)
+        write.startedAt = nil
+        write.isResendScheduled = false
+        write.isReadingOutcome = false
         context.metrics.rebalance.reroutedRequests += 1
         let attempt = context.nextID()
         generalPath.insert(write, attempt)
@@ -977,7 +985,8 @@ extension WritePath {
         pending.hasReplied = write.hasReplied
         if case .accept = write.role {
             let accept = AcceptBatchMessage.Suffix(after: record)
-            (pending.ballot, pending.admission) = (write.version, accept.admission)
+            pending.ballot = write.version
+            pending.admission = accept.admission
             pending.forwardedReplies = Array(accept.replies)
             if holders.isEmpty { pending.base = accept.base }
         }

@@ -68,7 +68,8 @@ struct EvictionRole {
         guard let start = catchUp?.start, let capacity = store.maxUsedBytes else {
             return .ordinary
         }
-        let (now, isNew) = (context.now.instant, record.clock >= start)
+        let now = context.now.instant
+        let isNew = record.clock >= start
         if isDeferring, isNew, store.usedBytes > capacity + capacity / 32,
             Self.isNeededForQuorum(of: record.partition, context)
         {

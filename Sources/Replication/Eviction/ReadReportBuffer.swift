@@ -49,7 +49,8 @@ final class ReadReportBuffer {
         var reports = [[UInt8]](repeating: [], count: topology.members.count)
         let own = topology.members.firstIndex { $0.id == sender }
         items.withUnsafeBytes { bytes in
-            var (reader, start) = (BatchFrameReader(bytes), 0)
+            var reader = BatchFrameReader(bytes)
+            var start = 0
             while let (number, key) = reader.nextKey() {
                 let item = UnsafeRawBufferPointer(rebasing: bytes[start..<start + 10 + key.count])
                 start += item.count

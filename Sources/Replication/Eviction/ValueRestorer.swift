@@ -35,8 +35,10 @@ package struct ValueRestorer {
 
     /// The number of searches above which a pass waits. Popular keys may add as many again.
     private static let maxSearches = 2048
-    /// The records that one step of a pass lists at most. A witness counts as several.
-    private static let (recordsPerStep, recordsPerWitness) = (32_768, 16)
+    /// The records that one step of a pass lists at most.
+    private static let recordsPerStep = 32_768
+    /// The records for which a witness counts.
+    private static let recordsPerWitness = 16
     /// The size in bytes at which a request's keys end, and a reply's records.
     private static let requestBytes = 8 << 10
     private static let replyBytes = 256 << 10
@@ -76,7 +78,8 @@ package struct ValueRestorer {
 
     /// Abandons the pass, because other partitions may be assigned to this node now.
     package mutating func adopt(_: Topology, after _: Topology?, _: NodeContext, _: LocalReplica) {
-        (pass, nextPassAt) = ((PartitionSet(), 0), .start)
+        pass = (PartitionSet(), 0)
+        nextPassAt = .start
     }
 
     /// The partitions that have witnesses, although this node should have all their values.
@@ -146,7 +149,8 @@ package struct ValueRestorer {
         to owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let source = sources[owner], source.request == nil else { return }
-        var (message, size) = (ValueRequestMessage(keys: []), 0)
+        var message = ValueRequestMessage(keys: [])
+        var size = 0
         for search in source.searches where size < Self.requestBytes {
             message.keys.append(search.key)
             size += search.key.bytes.count
@@ -161,7 +165,8 @@ package struct ValueRestorer {
         _ message: ValueRequestMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        var (reply, records) = (ValueReplyMessage(keyCount: 0), [UInt8]())
+        var reply = ValueReplyMessage(keyCount: 0)
+        var records = [UInt8]()
         for key in message.keys {
             guard let stored = replica.store.find(key), !stored.isTombstone, !stored.isWitness,
                 let record = replica.store.original(of: stored)

@@ -28,7 +28,8 @@ struct WitnessRole {
         offered = PartitionSet()
         holders = []
         guard context.usesWitnesses else {
-            (held, lastWitnessed) = (PartitionSet(), [:])
+            held = PartitionSet()
+            lastWitnessed = [:]
             return
         }
         let now = context.now.instant

@@ -110,7 +110,8 @@ extension ClockSkewMonitor {
         _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?, _ context: NodeContext
     ) {
         var message = ClockReplyMessage(reading: context.time.reading(at: context.now.instant))
-        (message.grantsLease, message.nextCouncil) = (grant != nil, grant?.nextCouncil ?? [])
+        message.grantsLease = grant != nil
+        message.nextCouncil = grant?.nextCouncil ?? []
         message.majorityRoundTrip = context.peers.distance.roundTrip
         message.isDistant = context.peers.distance.isDistant
         _ = context.send(message, request, to: peer)
@@ -120,7 +121,8 @@ extension ClockSkewMonitor {
         _ message: ClockReplyMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let (peer, requestID) = (envelope.sender, envelope.request)
+        let peer = envelope.sender
+        let requestID = envelope.request
         guard let index = self.pending[peer]?.firstIndex(where: { $0.number == requestID }),
             let pending = self.pending[peer]?[index]
         else { return }

@@ -56,7 +56,8 @@ package struct ClusterTime: Sendable {
 
     package init(at raw: MonotonicAndWallTime) {
         localOffset = Self.offset(raw.wall, raw.instant)
-        (offset, anchor) = (localOffset, localOffset)
+        offset = localOffset
+        anchor = localOffset
         startedAt = raw.instant
         latest = raw.instant
     }

@@ -46,7 +46,8 @@ package struct MajorityDistance {
         guard contradictions >= (isDistant ? Self.hysteresis.leave : Self.hysteresis.enter) else {
             return
         }
-        (isDistant, contradictions) = (isFar, 0)
+        isDistant = isFar
+        contradictions = 0
     }
 
     /// A description for `status`; nil unless the node is distant.

@@ -24,8 +24,11 @@ package struct PartitionOwnerLookup {
     private let preferred: PartitionSet
 
     init() {
-        (maxOwnerCount, owners, counts) = (0, [], [])
-        (owned, preferred) = (PartitionSet(), PartitionSet())
+        maxOwnerCount = 0
+        owners = []
+        counts = []
+        owned = PartitionSet()
+        preferred = PartitionSet()
     }
 
     init(_ topology: Topology, own: NodeID, _ peers: PeerTable) {
@@ -34,14 +37,17 @@ package struct PartitionOwnerLookup {
         let positions = ids.map { peers.position(of: $0).flatMap { Int16(exactly: $0) } ?? -1 }
         let successor = ids.firstIndex { $0 > own } ?? 0
         var owners = Array(repeating: Owner(packed: (-1, 0)), count: width * Partition.count)
-        var (owned, preferred) = (PartitionSet(), PartitionSet())
+        var owned = PartitionSet()
+        var preferred = PartitionSet()
         let rotation = ids.indices.map { ($0 + ids.count - successor) % ids.count }
-        let (table, ownIndex) = (topology.owners, topology.position(of: own))
+        let table = topology.owners
+        let ownIndex = topology.position(of: own)
         let order = table.indexes.map { rotation[Int($0)] }
         for partition in Partition.all {
             let entries = table.range(of: partition)
             for entry in entries {
-                let (member, rank) = (Int(table.indexes[entry]), entry - entries.lowerBound)
+                let member = Int(table.indexes[entry])
+                let rank = entry - entries.lowerBound
                 let position = entries.count { order[$0] < order[entry] }
                 owners[Int(partition.number) * width + position] = Owner(
                     packed: (positions[member], UInt16(rank)))
@@ -50,7 +56,10 @@ package struct PartitionOwnerLookup {
                 if rank == 0 { preferred.insert(partition) }
             }
         }
-        (maxOwnerCount, self.owners, self.owned, self.preferred) = (width, owners, owned, preferred)
+        maxOwnerCount = width
+        self.owners = owners
+        self.owned = owned
+        self.preferred = preferred
         counts =
             topology.plan == nil && topology.ownersPerPartition == width
             ? []

@@ -67,7 +67,9 @@ package struct MessageEnvelope {
     package let deadline: Instant?
 
     package init(header: FrameHeader, sender: NodeID, deadline: Instant?) {
-        (self.header, self.sender, self.deadline) = (header, sender, deadline)
+        self.header = header
+        self.sender = sender
+        self.deadline = deadline
     }
 
     /// The sender's request ID, which the reply echoes.

@@ -65,7 +65,8 @@ package final class PeerTable {
 
     func recordBootEpoch(_ bootEpoch: UInt64, of id: NodeID) {
         guard let index = position(of: id), all[index].bootEpoch < bootEpoch else { return }
-        (all[index].bootEpoch, all[index].refusedUpTo) = (bootEpoch, .zero)
+        all[index].bootEpoch = bootEpoch
+        all[index].refusedUpTo = .zero
         bootsSeen += 1
     }
 
@@ -78,7 +79,10 @@ package final class PeerTable {
 /// This node's view of one peer: address, connection state, liveness and send buffer.
 package struct PeerState {
     init(id: NodeID, outbox: Outbox, now: Instant) {
-        (self.id, self.outbox, disconnectedAt, lastFrameAt) = (id, outbox, now, now)
+        self.id = id
+        self.outbox = outbox
+        disconnectedAt = now
+        lastFrameAt = now
     }
 
     package let id: NodeID

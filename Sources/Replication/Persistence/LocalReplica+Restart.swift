@@ -91,7 +91,8 @@ extension LocalReplica {
     @discardableResult
     func settleWithheldRecords(in partition: Partition, _ context: NodeContext) -> Bool {
         // The key of an older record may have been deleted, and its tombstone purged.
-        let (stable, isOwner) = (horizons[partition].stable, context.isOwner(of: partition))
+        let stable = horizons[partition].stable
+        let isOwner = context.isOwner(of: partition)
         withheld.removeAll(in: partition) { !isOwner || $0.version.clock <= stable }
         var hasSpace = storeCompleteRoots(in: partition)
         guard !partitions.isRecovering(partition) else { return hasSpace }
@@ -124,7 +125,8 @@ extension LocalReplica {
     private func replacement(
         for roots: [WithheldRecords.Entry], _ context: NodeContext
     ) -> Record? {
-        let (newest, partition) = (roots[0].record, Partition(of: roots[0].record.key))
+        let newest = roots[0].record
+        let partition = Partition(of: roots[0].record.key)
         let stored = loadRecord(newest.key, partition, context)
         // If a collection from before the power failure has no other version, commands must report
         // the loss.

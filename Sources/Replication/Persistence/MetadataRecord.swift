@@ -76,7 +76,8 @@ enum MetadataRecord: Hashable {
     private static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         switch try body.read(UInt8.self) {
         case 1:
-            let (partition, horizon) = try (body.read(Partition.self), body.read(PurgeHorizon.self))
+            let partition = try body.read(Partition.self)
+            let horizon = try body.read(PurgeHorizon.self)
             let reported = try body.read(HybridTimestamp.self)
             var rounds: [HybridTimestamp] = []
             while !body.isEmpty { rounds.append(try body.read()) }
@@ -86,7 +87,8 @@ enum MetadataRecord: Hashable {
                     partialRounds: rounds))
         case 2: return try .promise(body.read(), body.readRestOfKey(), transaction: nil)
         case 3:
-            let (ballot, packed) = try (body.read(GrepvineVersion.self), body.read(UInt64.self))
+            let ballot = try body.read(GrepvineVersion.self)
+            let packed = try body.read(UInt64.self)
             let id = try body.read(GrepvineVersion.self) {
                 CommitRecord.ID(packed: packed, ballot: $0)
             }

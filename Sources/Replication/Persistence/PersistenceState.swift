@@ -283,7 +283,9 @@ extension PersistenceState {
         records += context.progress.peers.sorted { $0.key < $1.key }
             .map { .progress($0.value, of: $0.key) }
         loggedClock = context.clock.latest
-        (checkpointSequence, wasComplete, hasNewHorizons) = (metadataSequence, isComplete, false)
+        checkpointSequence = metadataSequence
+        wasComplete = isComplete
+        hasNewHorizons = false
         return Checkpoint(
             owner: context.id, isComplete: isComplete, metadataRecords: records.map(\.encoded),
             metadataSequence: metadataSequence,

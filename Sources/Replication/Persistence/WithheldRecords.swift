@@ -33,7 +33,10 @@ struct WithheldRecords {
         HybridTimestamp(latest.wall + (.zero - maxUnsyncedAge))
     }
 
-    mutating func start(afterRestartAt time: Instant) { (restartedAt, isActive) = (time, true) }
+    mutating func start(afterRestartAt time: Instant) {
+        restartedAt = time
+        isActive = true
+    }
 
     mutating func stop() { isActive = false }
 

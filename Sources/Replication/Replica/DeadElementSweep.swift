@@ -95,7 +95,8 @@ struct DeadElementSweep {
                 }
             }
             if candidate.cleanChunks.count > candidate.maxCleanChunks {
-                (candidate.maxCleanChunks, progress) = (candidate.cleanChunks.count, progress + 1)
+                candidate.maxCleanChunks = candidate.cleanChunks.count
+                progress += 1
             }
             return candidate.cleanChunks.isSuperset(of: names)
         default: return true

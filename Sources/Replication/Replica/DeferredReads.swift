@@ -135,7 +135,8 @@ extension LocalReplica {
         of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
         _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
-        let (request, sender) = (envelope.request, envelope.sender)
+        let request = envelope.request
+        let sender = envelope.sender
         guard
             !deferRead(
                 of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,

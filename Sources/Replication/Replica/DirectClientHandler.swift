@@ -124,7 +124,8 @@ package struct DirectClientHandler {
                 keys: body, wantingValues: wantingValues, maxItems: ClientRequestBatcher.maxItems,
                 for: replica.store)
         else { return .invalid }
-        let (timestamp, limit) = (context.clockForClients, output.count + output.highWaterMark)
+        let timestamp = context.clockForClients
+        let limit = output.count + output.highWaterMark
         for index in batch.indices.dropFirst(completed) {
             guard output.count + outbox.count < limit else { return .paused(after: index) }
             let (id, hash, key) = batch.item(index, in: replica.store)

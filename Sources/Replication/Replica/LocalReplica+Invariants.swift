@@ -10,8 +10,10 @@ extension LocalReplica {
         of record: RecordView, _ hash: KeyHash, _ context: NodeContext,
         _ merge: () -> WriteCoordinator.Reply
     ) -> WriteCoordinator.Reply {
-        let (version, partition) = (record.version, hash.partition)
-        let (before, digest) = (store.find(record.key, hash)?.version, store.digest(of: partition))
+        let version = record.version
+        let partition = hash.partition
+        let before = store.find(record.key, hash)?.version
+        let digest = store.digest(of: partition)
         let reply = merge()
         let after = store.find(record.key, hash)?.version
         let isBelowHorizon = version.clock <= horizons[partition].limit

@@ -151,7 +151,8 @@ extension LocalReplica {
                 "\(record.version) was copied, although the clock has not accepted its timestamp")
             if !promises.isEmpty { endPromises(by: record, hash) }
         case .overloaded:
-            (merged.isComplete, merged.isFull) = (false, true)
+            merged.isComplete = false
+            merged.isFull = true
             if !context.isOwner(of: hash.partition) {
                 evictionRole.recordOverflow(of: hash.partition)
             }
@@ -298,7 +299,8 @@ extension LocalReplica {
         invariant(
             partitions.countsForQuorum(hash.partition), rule: "C4",
             "a replica that has lost its data makes no promise")
-        let (ballot, transaction) = (promise.ballot, promise.transaction)
+        let ballot = promise.ballot
+        let transaction = promise.transaction
         // Abandoned promises must be able to end, so a takeover is never refused, and intents leave
         // room for the promises on commit records.
         let bytes = promises.checkpointBytes + key.bytes.count + (transaction == nil ? 0 : 64 << 10)
@@ -355,7 +357,8 @@ extension LocalReplica {
 
     /// Releases a promise. If the log is full, a restart revives it until it is overdue.
     package func release(_ message: PromiseReleaseMessage, _ context: NodeContext) {
-        let (ballot, hash) = (message.ballot, store.hash(of: message.key))
+        let ballot = message.ballot
+        let hash = store.hash(of: message.key)
         if promises.release(ballot, of: hash), !context.isSoleOwner {
             _ = persistence.append(.released(ballot, message.key), to: &store)
         }
@@ -1074,7 +1077,8 @@ extension LocalReplica {
     private func refusal(of record: RecordView, _ hash: KeyHash, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
-        let (version, partition) = (record.version, hash.partition)
+        let version = record.version
+        let partition = hash.partition
         guard context.isOwner(of: partition) else { return .notOwner(epoch: context.epoch) }
         let stored = store.find(record.key, hash)
         if let newer = stored?.version, newer >= version {

@@ -34,7 +34,8 @@ package struct NodeCompaction {
     private static let collectionsPerStep = 50
 
     package init(now: MonotonicAndWallTime) {
-        (start, lowest) = (now, (.max, now.instant))
+        start = now
+        lowest = (.max, now.instant)
         sweep = DeadElementSweep(expiredAt: now.wall)
     }
 
@@ -75,7 +76,8 @@ package struct NodeCompaction {
             let hasBegun = replica.beginFullCompaction()
             guard hasEnded(remaining: hasBegun ? 0 : 1, now) else { return }
             totalBytes = replica.store.bytesAwaitingFullCompaction
-            (remainingBytes, stage) = (totalBytes, hasBegun ? .rewriting : .finished)
+            remainingBytes = totalBytes
+            stage = hasBegun ? .rewriting : .finished
             note(hasBegun ? 0 : replica.store.dataBytes, "no-space", "bytes not rewritten")
         case .rewriting:
             remainingBytes = replica.store.bytesAwaitingFullCompaction

@@ -173,7 +173,8 @@ package struct PeerBatchHandler {
         _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let position = context.peers.position(of: peer) else { return true }
-        var (reader, rebuilt) = (BatchFrameReader(body), ByteWriter(capacity: 16 << 10))
+        var reader = BatchFrameReader(body)
+        var rebuilt = ByteWriter(capacity: 16 << 10)
         while !reader.isAtEnd {
             guard let id = reader.word(), let item = DeltaBatchMessage.Item(from: &reader) else {
                 return false
@@ -209,7 +210,8 @@ package struct PeerBatchHandler {
         from sender: (position: Int, epoch: UInt64), _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let (peers, ballot) = (context.peers, record.version)
+        let peers = context.peers
+        let ballot = record.version
         let wasRefused =
             ballot <= peers.all[sender.position].refusedUpTo
             && !context.configuration.plantedBugs.contains(.forgottenRefusals)

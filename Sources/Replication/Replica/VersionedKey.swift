@@ -7,7 +7,8 @@ package struct KeyState: Hashable {
     package var exists: Bool
 
     package init(version: GrepvineVersion, exists: Bool) {
-        (self.version, self.exists) = (version, exists)
+        self.version = version
+        self.exists = exists
     }
 }
 
@@ -18,7 +19,10 @@ package struct VersionedKey: Hashable {
     /// In a registration for blocked clients, when the first of them began to wait.
     package var waitingSince: GrepvineTime?
 
-    package init(key: GrepvineKey, state: KeyState) { (self.key, self.state) = (key, state) }
+    package init(key: GrepvineKey, state: KeyState) {
+        self.key = key
+        self.state = state
+    }
 
     /// The encoded size in bytes.
     package var size: Int { key.bytes.count + (waitingSince == nil ? 20 : 28) }

@@ -160,7 +160,8 @@ package struct PerKeySequencer: ~Copyable {
         guard let queue = queues[queueID] else { return [] }
         // The configuration is costly to copy, and most keys have no queue.
         let configuration = configuration()
-        var (commands, size): ([AtomicCommand], Int) = ([], 0)
+        var commands: [AtomicCommand] = []
+        var size: Int = 0
         for waiting in queue.waiting.prefix(limit) {
             guard size < Self.maxBatchBytes, waiting.request.orderedKey == key,
                 let command = waiting.batchable(configuration)

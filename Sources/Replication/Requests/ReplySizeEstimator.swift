@@ -49,7 +49,8 @@ package struct ReplySizeEstimator {
         _ context: NodeContext, _ replica: LocalReplica
     ) -> [(operation: AtomicCommand, id: RequestID)] {
         let growth = replica.store.isShortOfSpace ? command.growth : nil
-        var (count, replySize) = (0, 0)
+        var count = 0
+        var replySize = 0
         var work = replica.workSize(of: command, on: key)
         let isLarge = work >= MemoryBudget.largeSize
         if isLarge, replica.lacksSpace(for: command, on: key, context) { return [] }

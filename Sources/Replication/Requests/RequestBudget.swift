@@ -8,13 +8,16 @@ package final class RequestBudget {
     private var refilledAt: Instant
 
     package init(rate: Int, now: Instant) {
-        (self.rate, available, refilledAt) = (rate, Double(rate), now)
+        self.rate = rate
+        available = Double(rate)
+        refilledAt = now
     }
 
     /// Returns whether `take` would succeed.
     func allowsRequest(now: Instant) -> Bool {
         let seconds = Double(now.nanoseconds - refilledAt.nanoseconds) / 1e9
-        (available, refilledAt) = (min(Double(rate), available + seconds * Double(rate)), now)
+        available = min(Double(rate), available + seconds * Double(rate))
+        refilledAt = now
         return available >= 1
     }
 

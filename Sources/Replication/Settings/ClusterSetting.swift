@@ -73,7 +73,9 @@ package struct ClusterSetting: Sendable {
         _ path: any WritableKeyPath<NodeConfiguration, Value> & Sendable,
         _ syntax: SettingSyntax<Value>, _ choose: @escaping @Sendable ([Value]) -> Value
     ) {
-        (self.name, self.key, expected) = (name, key, syntax.expected)
+        self.name = name
+        self.key = key
+        expected = syntax.expected
         text = { syntax.format($0[keyPath: path]) }
         assign = { text, configuration in
             if let value = syntax.parse(text) { configuration[keyPath: path] = value }

@@ -16,7 +16,8 @@ package struct NodeFlags {
     private let reports: [SettingReport]
 
     init(_ configuration: NodeConfiguration) {
-        (values, reports) = (configuration.clusterValues, configuration.settings)
+        values = configuration.clusterValues
+        reports = configuration.settings
         let defaults = NodeConfiguration()
         func flag(_ name: String, _ key: String, _ text: (NodeConfiguration) -> String) -> Flag {
             let value = text(configuration)

@@ -16,7 +16,8 @@ struct ClientEndpoint: Hashable, Sendable {
 
     init(_ configuration: NodeConfiguration) {
         host = configuration.clientHost
-        (port, respPort) = (configuration.clientPort, configuration.clientRESPPort)
+        port = configuration.clientPort
+        respPort = configuration.clientRESPPort
     }
 
     init(_ metadata: MemberMetadata) {

@@ -38,8 +38,10 @@ package struct SettingsComparison {
     /// Returns nil if the node has no topology.
     package init?(_ context: NodeContext) {
         guard let topology = context.topology else { return nil }
-        (self.topology, areMembersDisposable) = (topology, context.areMembersDisposable)
-        (id, own) = (context.id, MemberSettings(context.configuration))
+        self.topology = topology
+        areMembersDisposable = context.areMembersDisposable
+        id = context.id
+        own = MemberSettings(context.configuration)
         for member in topology.members {
             guard let peer = context.peers[member.id], let report = peer.report else { continue }
             others.append((member.id, peer.name, report))

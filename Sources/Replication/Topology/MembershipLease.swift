@@ -69,7 +69,8 @@ package struct MembershipLease {
         guard let length = Self.length(context), let topology = context.topology,
             topology.member(context.id) != nil
         else { return false }
-        let (council, now) = (topology.council, context.now.instant)
+        let council = topology.council
+        let now = context.now.instant
         var grants = renewedAt.compactMap { grant, time in
             grant.voter != context.id && now < time + length ? grant : nil
         }

@@ -159,11 +159,14 @@ extension NodeHealth {
         memory = replica.store.usedBytes
         memoryLimit = replica.store.maxUsedBytes
         evictableBytes = memory - replica.store.unevictableBytes
-        (evictionStart, excessBytes) = (replica.store.evictionStart, replica.store.excessBytes)
+        evictionStart = replica.store.evictionStart
+        excessBytes = replica.store.excessBytes
         let statistics = replica.store.statistics
         evictions = Int(clamping: statistics.evictions.unread)
-        (storedBytes, originalBytes) = (statistics.storedBytes, statistics.originalBytes)
+        storedBytes = statistics.storedBytes
+        originalBytes = statistics.originalBytes
         indexedBytes = statistics.searchIndexedBytes
-        (witnesses, witnessedBytes) = (statistics.witnesses, statistics.witnessedBytes)
+        witnesses = statistics.witnesses
+        witnessedBytes = statistics.witnessedBytes
     }
 }

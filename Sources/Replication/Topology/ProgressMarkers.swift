@@ -61,7 +61,8 @@ final class ProgressMarkers {
         remembered = max(remembered, marker)
         let isFromThisBoot = clockAtOwn != nil && marker.boot == own.boot && marker <= own
         guard let start = startedFrom, marker > start, !isFromThisBoot else { return false }
-        (startedFrom, isOldCopy) = (nil, true)
+        startedFrom = nil
+        isOldCopy = true
         return true
     }
 
@@ -77,7 +78,8 @@ final class ProgressMarkers {
     }
 
     func advance(to logged: ProgressMarker, clock: HybridTimestamp) {
-        (own, clockAtOwn) = (logged, clock)
+        own = logged
+        clockAtOwn = clock
     }
 
     /// The peers' markers that are not in the log yet, sorted by peer.

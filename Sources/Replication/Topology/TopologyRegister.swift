@@ -44,7 +44,10 @@ package struct TopologyRegister {
     ) {
         leases.adopt(new, now: context.now.instant)
         guard old != nil else { return }
-        (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
+        round = nil
+        highestBallot = .zero
+        acceptedSince = nil
+        backoffEnd = .start
         backoff.reset()
     }
 
@@ -218,7 +221,8 @@ package struct TopologyRegister {
         if accepted != nil { next.request.awaitsLeases = true }
         next.request.votes.accepted = RegisterVotes.Proposal(
             ballot: current.request.votes.promised, topology: topology)
-        (next.id, next.replies) = (context.nextID(), [:])
+        next.id = context.nextID()
+        next.replies = [:]
         round = next
         sendRequests(context)
     }

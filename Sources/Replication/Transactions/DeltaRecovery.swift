@@ -21,7 +21,9 @@ struct DeltaRecovery {
     private var outcomes: [NodeID: ReadCoordinator.Outcome] = [:]
 
     init(_ target: Record, _ delta: ValueDelta, owners: [NodeID]) {
-        (self.target, self.delta, self.owners) = (target, delta, owners)
+        self.target = target
+        self.delta = delta
+        self.owners = owners
     }
 
     mutating func receive(_ outcome: ReadCoordinator.Outcome, from owner: NodeID) -> Result {
@@ -35,7 +37,9 @@ struct DeltaRecovery {
         }
         outcomes[owner] = outcome
         guard owners.allSatisfy({ outcomes[$0] != nil }) else { return .wait }
-        var (newest, replies, isBaseRemoved): (Record?, Int, Bool) = (nil, 0, false)
+        var newest: Record? = nil
+        var replies: Int = 0
+        var isBaseRemoved: Bool = false
         for outcome in owners.compactMap({ outcomes[$0] }) {
             var record: Record?
             switch outcome {

@@ -100,7 +100,9 @@ final class RunningTransaction {
 
     /// Assigns a new or cleared object to a transaction.
     func assign(_ members: [TransactionGroup.Member], _ request: RequestID, until end: Instant) {
-        (self.members, self.request, deadline) = (members, request, end)
+        self.members = members
+        self.request = request
+        deadline = end
         isBlind = transaction.isBlind
         isLong = keys.count > Self.maxBriefKeys
     }
@@ -116,7 +118,9 @@ final class RunningTransaction {
     /// Forgets a transaction that has ended.
     func clear() {
         attempt.removeAll()
-        (members, stage, history) = ([], .paused, History())
+        members = []
+        stage = .paused
+        history = History()
     }
 
     var id: TransactionID { members[0].id }
@@ -244,7 +248,8 @@ extension RunningTransaction.Progress<GrepvineKey> {
 extension ArraySlice {
     /// Removes and returns the elements of a transaction's next step: at least one, if any is left.
     mutating func takeStep(keys: Int, size: (Element) -> Int) -> ArraySlice {
-        var (length, bytes) = (0, 0)
+        var length = 0
+        var bytes = 0
         for element in prefix(keys) {
             bytes += size(element)
             if length > 0, bytes > RunningTransaction.maxStepBytes { break }

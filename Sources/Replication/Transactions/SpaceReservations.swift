@@ -7,11 +7,13 @@ package struct ReplicaSpace: Equatable {
     var log = 0
 
     static func += (left: inout ReplicaSpace, right: ReplicaSpace) {
-        (left.memory, left.log) = (left.memory + right.memory, left.log + right.log)
+        left.memory += right.memory
+        left.log += right.log
     }
 
     static func -= (left: inout ReplicaSpace, right: ReplicaSpace) {
-        (left.memory, left.log) = (left.memory - right.memory, left.log - right.log)
+        left.memory -= right.memory
+        left.log -= right.log
     }
 }
 

@@ -10,7 +10,8 @@ package struct TrackedTransaction {
     package let writes: [Record]
 
     init(_ run: RunningTransaction, succeeded: Bool) {
-        (session, self.succeeded) = (run.request.session, succeeded)
+        session = run.request.session
+        self.succeeded = succeeded
         writes = run.changes?.writes.records ?? []
         guard succeeded, run.transaction.tracking == .readsAndWrites else { return }
         for slot in run.attempt.slots.sorted(by: { $0.key < $1.key }) {

@@ -33,7 +33,8 @@ struct TransactionAttempt: Sendable {
     private var unavailableChunks: [GrepvineKey: Bool] = [:]
     /// The collections of which a chunk was evicted.
     private(set) var evicted: [GrepvineKey] = []
-    private(set) var (bytesRead, chunkBytes) = (0, 0)
+    private(set) var bytesRead = 0
+    private(set) var chunkBytes = 0
     /// The commit record that the intents name, and when the first of them was requested.
     var intents: (commit: CommitRecord.ID, since: Instant)?
     /// The bound for the keys that an attempt without locks has found absent (rule C9).
@@ -76,7 +77,8 @@ struct TransactionAttempt: Sendable {
             guard InternalKey.contains(key.bytes), let chunk = replica.localValue(of: key, context)
             else { return true }
             chunks[key] = chunk
-            (bytesRead, chunkBytes) = (bytesRead + chunk.sizeBound, chunkBytes + chunk.sizeBound)
+            bytesRead += chunk.sizeBound
+            chunkBytes += chunk.sizeBound
             return false
         }
     }
@@ -92,9 +94,12 @@ struct TransactionAttempt: Sendable {
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, isBlind: Bool,
         _ context: NodeContext
     ) {
-        var (value, size, isKept): (StoredValue?, Int, Bool) = (nil, 0, true)
+        var value: StoredValue? = nil
+        var size: Int = 0
+        var isKept: Bool = true
         if case .value(let record) = outcome {
-            (size, isKept) = (record.value.count, !isBlind || record.contentType.isChunked)
+            size = record.value.count
+            isKept = !isBlind || record.contentType.isChunked
             value = isKept ? StoredValue(record) : StoredValue([])
         } else if case .witness(let record) = outcome {
             value = StoredValue(record)
@@ -110,7 +115,8 @@ struct TransactionAttempt: Sendable {
         guard let index = keys.position(of: key), slots[index].version == nil else {
             invariantFailure("the read of '\(key)' belongs to this attempt, and finishes once")
         }
-        (slots[index].value, slots[index].version) = (value, outcome.comparedVersion)
+        slots[index].value = value
+        slots[index].version = outcome.comparedVersion
         if !isKept { slots[index].skippedSize = size }
         // Without its base, a commit record could not be completed while the holder is away.
         if case .value(let record) = outcome, size >= context.limits.minDeltaSize,
@@ -118,13 +124,15 @@ struct TransactionAttempt: Sendable {
             deltaBases < Self.maxDeltas,
             intents != nil, !isBlind, !context.isSoleOwner
         {
-            (slots[index].base, deltaBases) = (record, deltaBases + 1)
+            slots[index].base = record
+            deltaBases += 1
         }
     }
 
     /// Keeps the result of a complete run.
     mutating func record(_ execution: TransactionExecution) {
-        (replies, messages) = (execution.replies, execution.messages)
+        replies = execution.replies
+        messages = execution.messages
         rewrittenCommand = execution.rewrittenCommand
         bytesRead += execution.chunkBytes
     }

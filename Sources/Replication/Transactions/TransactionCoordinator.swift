@@ -216,9 +216,9 @@ package struct TransactionCoordinator: ~Copyable {
         _ keys: ArraySlice<GrepvineKey>, for run: RunningTransaction, _ context: NodeContext,
         removalBound: (GrepvineKey) -> HybridTimestamp?
     ) {
-        let (id, commit, deadline) = (
-            run.id, run.attempt.intents?.commit, context.operationDeadline
-        )
+        let id = run.id
+        let commit = run.attempt.intents?.commit
+        let deadline = context.operationDeadline
         let projection: Projection? = run.readsOnlyHeaders(context) ? .header : nil
         let requests = keys.map { key in
             QuorumReadRequest(
@@ -843,7 +843,8 @@ extension TransactionCoordinator {
         replica.compress(toFit: claim.need(on: context.id).memory)
         spaceReservations.record(free: replica.freeSpace, of: context.id, now: now)
         for owner in claim.growth.keys.sorted() where context.isReachable(owner) {
-            let (isLocal, need) = (owner == context.id, claim.need(on: owner))
+            let isLocal = owner == context.id
+            let need = claim.need(on: owner)
             if spaceReservations.reserve(need, on: owner, isCurrent: isLocal, now: now) {
                 claim.granted.append(owner)
             } else if isLocal {
@@ -1116,7 +1117,8 @@ extension TransactionCoordinator {
         let owners = [leader.id] + followers.map(\.id)
         context.metrics.atomicCommands += UInt64(owners.count)
         context.metrics.transactionsGrouped += UInt64(followers.count)
-        var (ended, start): ([RunningTransaction], Int) = ([], 0)
+        var ended: [RunningTransaction] = []
+        var start: Int = 0
         while start < owners.count {
             let run = start == 0 ? leader : existing(owners[start])
             let end = owners[start...].firstIndex { $0 != run.id } ?? owners.count

@@ -25,10 +25,15 @@ package struct TransactionTask: Sendable {
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
     init(_ run: RunningTransaction, isBrief: Bool, _ context: NodeContext, _ replica: LocalReplica)
     {
-        (id, transaction, attempt) = (run.id, run.transaction, run.attempt)
-        (receivers, bytesKept) = (run.history.receivers.byChannel, run.bytesKept)
-        (maxGrowth, maxReads) = (run.maxGrowth(context), context.limits.maxTransactionReads)
-        (maxInputCount, allowance) = (context.limits.clientMemory / 128, run.allowance(context))
+        id = run.id
+        transaction = run.transaction
+        attempt = run.attempt
+        receivers = run.history.receivers.byChannel
+        bytesKept = run.bytesKept
+        maxGrowth = run.maxGrowth(context)
+        maxReads = context.limits.maxTransactionReads
+        maxInputCount = context.limits.clientMemory / 128
+        allowance = run.allowance(context)
         time = isBrief ? context.briefRunTime : run.timeLimit(context)
         maxLocalBytes = isBrief ? RunningTransaction.maxBriefBytes : .max
         maxKeys = context.limits.maxTransactionKeys
@@ -76,7 +81,8 @@ package struct TransactionTask: Sendable {
         while true {
             let result = perform(
                 with: followers, on: values, engine, clock: clock, localValue: localValue)
-            let (working, count) = (result.context, result.replies.count)
+            let working = result.context
+            let count = result.replies.count
             if count > 1, !working.missedKeys.isEmpty {
                 followers = []
                 continue
@@ -110,11 +116,14 @@ package struct TransactionTask: Sendable {
         var working = TransactionContext(
             values, listings: transaction.listings, database: transaction.database,
             isReadOnly: transaction.isReadOnly, commandContext)
-        (working.permissions, working.receivers) = (transaction.permissions, receivers)
+        working.permissions = transaction.permissions
+        working.receivers = receivers
         working.meter = RunMeter(
             time: time, clock: clock, maxGrowth: maxGrowth, allowance: allowance)
         working.maxInputCount = maxInputCount
-        var (localBytes, chunkBytes, keyCount) = (0, 0, values.count)
+        var localBytes = 0
+        var chunkBytes = 0
+        var keyCount = values.count
         var replies: [CommandReply] = []
         _ = working.reading { key in
             if !InternalKey.contains(key.bytes) { keyCount += 1 }
@@ -159,7 +168,9 @@ final class TransactionRunResult: Sendable {
     let chunkBytes: Int
 
     init(_ replies: [CommandReply], _ context: TransactionContext, chunkBytes: Int) {
-        (self.replies, self.context, self.chunkBytes) = (replies, context, chunkBytes)
+        self.replies = replies
+        self.context = context
+        self.chunkBytes = chunkBytes
     }
 
     /// Whether the run has seen these values, so that another one would only repeat it.
@@ -210,8 +221,11 @@ package struct TransactionExecution: Sendable {
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
         _ values: TransactionInputs, of attempt: TransactionAttempt, countsReads: Bool
     ) {
-        (replies, meter, messages) = (ended.replies, ended.context.meter, ended.context.messages)
-        (rewrittenCommand, chunkBytes) = (ended.context.rewrittenCommand, ended.chunkBytes)
+        replies = ended.replies
+        meter = ended.context.meter
+        messages = ended.context.messages
+        rewrittenCommand = ended.context.rewrittenCommand
+        chunkBytes = ended.chunkBytes
         neededKeys = assumedKeys
         for key in assumedKeys { assumedPartitions.insert(Partition(of: key)) }
         switch ended.context.missingInput {
@@ -268,7 +282,8 @@ struct TransactionWrites: Sendable {
     private(set) var droppedChunks: [(key: GrepvineKey, names: [[UInt8]])] = []
     /// The net growth of the data in each partition that is written, in bytes.
     private(set) var growth: [Partition: Int] = [:]
-    private(set) var (recordBytes, chunkBytes) = (0, 0)
+    private(set) var recordBytes = 0
+    private(set) var chunkBytes = 0
     /// The size of all records and chunks as one batch in a store.
     private(set) var batchSize = 0
     var admission = WriteAdmission.ordinary
@@ -288,9 +303,8 @@ struct TransactionWrites: Sendable {
                 invariantFailure(
                     rule: "C1", "'\(key)' was read under an intent before it is written")
             }
-            let (old, skippedSize) = (
-                attempt.slots[position].value, attempt.slots[position].skippedSize
-            )
+            let old = attempt.slots[position].value
+            let skippedSize = attempt.slots[position].skippedSize
             invariant(value?.isWitness != true, rule: "E6", "a transaction writes no witness")
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
             let record = Record(key, split?.value ?? value, ballot)

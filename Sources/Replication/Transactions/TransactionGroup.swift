@@ -16,7 +16,9 @@ struct TransactionGroup: Sendable {
         let weight: Int
 
         init(_ transaction: Transaction, of id: TransactionID) {
-            (self.id, self.transaction, keys) = (id, transaction, transaction.keys)
+            self.id = id
+            self.transaction = transaction
+            keys = transaction.keys
             size = transaction.size
             weight = max(1, keys.count) + size >> 10
         }
@@ -33,7 +35,8 @@ struct TransactionGroup: Sendable {
     /// The members after the leader, in order.
     private(set) var followers: [Member] = []
     private var keys = OrderedKeySet()
-    private var (weight, bytes) = (0, 0)
+    private var weight = 0
+    private var bytes = 0
 
     var isEmpty: Bool { followers.isEmpty }
 
@@ -49,7 +52,8 @@ struct TransactionGroup: Sendable {
         -> [GrepvineKey]?
     {
         if followers.isEmpty {
-            (keys, weight) = (OrderedKeySet(leader.keys), leader.weight)
+            keys = OrderedKeySet(leader.keys)
+            weight = leader.weight
             bytes = leader.keys.reduce(0) { $0 + size($1) }
         }
         let count = followers.count
@@ -62,7 +66,8 @@ struct TransactionGroup: Sendable {
                 !leader.transaction.isBlind || member.transaction.isBlind
             else { break }
             for key in member.keys where keys.insert(key) { added.append(key) }
-            (weight, bytes) = (weight + member.weight, total)
+            weight = weight + member.weight
+            bytes = total
             followers.append(member)
         }
         return followers.count > count ? added : nil

@@ -56,7 +56,10 @@ package struct TransactionQueue {
     private mutating func join(_ key: GrepvineKey, _ id: TransactionID) -> Int {
         let slot = slots[key] ?? freeSlots.popLast() ?? lines.count
         if slot == lines.count { lines.append(Line()) }
-        if lines[slot].ids.isEmpty { (slots[key], lines[slot].key) = (slot, key) }
+        if lines[slot].ids.isEmpty {
+            slots[key] = slot
+            lines[slot].key = key
+        }
         lines[slot].ids.append(id)
         return slot
     }

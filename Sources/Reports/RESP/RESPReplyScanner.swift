@@ -37,7 +37,9 @@ struct RESPHeader {
             switch RESPLengthParseResult.parse(base, from: start + 1, to: bytes.count) {
             case .incomplete: return nil
             case .invalid: throw .invalidLength
-            case .length(let count, let next): (length, end) = (count, next)
+            case .length(let count, let next):
+                length = count
+                end = next
             }
         case "+", "-", ":", "_", "#", ",", "(":
             var index = start + 1
@@ -48,7 +50,8 @@ struct RESPHeader {
             guard index - start <= RESPReplyScanner.maxLineLength else { throw .lineTooLong }
             guard index + 1 < bytes.count else { return nil }
             guard base[index + 1] == 0x0a else { throw .invalidValue }
-            (length, end) = (nil, index + 2)
+            length = nil
+            end = index + 2
         default: throw .unknownType(base[start])
         }
     }
@@ -89,9 +92,13 @@ struct RESPReplyScanner {
             if header.length != nil, next + pending * 3 > limit { throw .tooLong(limit: limit) }
             guard next <= bytes.count else { return nil }
             guard bytes[next - 2] == 0x0d, bytes[next - 1] == 0x0a else { throw .invalidLength }
-            (offset, remainingValues) = (next, pending)
+            offset = next
+            remainingValues = pending
         }
-        defer { (offset, remainingValues) = (0, 1) }
+        defer {
+            offset = 0
+            remainingValues = 1
+        }
         return offset
     }
 }

@@ -20,7 +20,8 @@ final class ChangeMatchJob {
     var workTime = Duration.zero
 
     init(_ query: FollowedQuery, _ task: ChangeMatchTask) {
-        (self.query, self.task) = (query, task)
+        self.query = query
+        self.task = task
         for id in query.followers {
             guard let follower = task.follower(id) else { continue }
             followers.append(follower)

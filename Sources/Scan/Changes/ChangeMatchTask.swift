@@ -29,8 +29,11 @@ package struct ChangeMatchTask: Sendable {
         let capacity: Int
 
         package init(id: UInt64, start: UInt64, maxHits: Int, maxBytes: Int, capacity: Int = .max) {
-            (self.id, self.start, self.capacity) = (id, start, capacity)
-            (self.maxHits, self.maxBytes) = (max(1, maxHits), max(1, maxBytes))
+            self.id = id
+            self.start = start
+            self.capacity = capacity
+            self.maxHits = max(1, maxHits)
+            self.maxBytes = max(1, maxBytes)
         }
     }
 
@@ -76,7 +79,8 @@ package struct ChangeMatchTask: Sendable {
 
     /// - Parameter old: An earlier task, whose memory is reused if the matcher has released it.
     package init(id: UInt64, time: GrepvineTime, reusing old: consuming ChangeMatchTask? = nil) {
-        (self.id, self.time) = (id, time)
+        self.id = id
+        self.time = time
         guard var old = consume old else { return }
         Self.reuse(&old.followers, as: &followers)
         Self.reuse(&old.documents, as: &documents)
@@ -196,7 +200,8 @@ extension ChangeMatchTask {
     func hasAllChunks(of index: Int, root: RecordView) -> Bool {
         guard let layout = CollectionTextLayout(.init(root.contentType, Array(root.value)))
         else { return false }
-        let (key, chunks) = (GrepvineKey(Array(root.key)), chunks(of: index))
+        let key = GrepvineKey(Array(root.key))
+        let chunks = chunks(of: index)
         return layout.chunkNames(in: layout.indices).allSatisfy {
             chunks[InternalKey.chunk($0, of: key)] != nil
         }

@@ -75,7 +75,8 @@ package final class ChangeMatcher {
 
     /// Makes the shared pass, gives the jobs their first turn, and queues the first report.
     private func start(_ task: ChangeMatchTask, _ runtime: Runtime) {
-        var (outcomes, pending) = (queries.failures(in: task), [UInt64]())
+        var outcomes = queries.failures(in: task)
+        var pending = [UInt64]()
         for job in queries.jobs(for: task) {
             searches += job.candidates.count
             if job.query.isSlow {
@@ -93,7 +94,9 @@ package final class ChangeMatcher {
 
     /// Gives a job one turn. Returns true if it has ended, and otherwise queues it again.
     private func run(_ job: ChangeMatchJob, at level: Int, _ runtime: Runtime) -> Bool {
-        let (query, progress, isLastLevel) = (job.query, job.progress, level == levels.count - 1)
+        let query = job.query
+        let progress = job.progress
+        let isLastLevel = level == levels.count - 1
         search(job, at: level, runtime)
         if isShutDown || query.followers.isEmpty { return true }
         let hasProgressed = job.progress > progress
@@ -109,17 +112,20 @@ package final class ChangeMatcher {
     /// Searches a job's candidates until its turn is over.
     private func search(_ job: ChangeMatchJob, at level: Int, _ runtime: Runtime) {
         let query = job.query
-        var (used, resumed) = (Duration.zero, runtime.clock())
+        var used = Duration.zero
+        var resumed = runtime.clock()
         func isTurnOver() -> Bool {
             let elapsed = runtime.clock() - resumed
             if used + elapsed >= Self.turns[level] { return true }
             if level > 0, elapsed >= Self.pollInterval {
                 serve(above: level, runtime)
-                (used, resumed) = (used + elapsed, runtime.clock())
+                used += elapsed
+                resumed = runtime.clock()
             }
             return isShutDown || query.followers.isEmpty
         }
-        var (matcher, scratch) = (query.takeMatcher(), HitList())
+        var matcher = query.takeMatcher()
+        var scratch = HitList()
         withoutActuallyEscaping(isTurnOver) { isTurnOver in
             matcher.shouldStop = isTurnOver
             while !job.isFinished, level > 0 || !job.isNextLarge {

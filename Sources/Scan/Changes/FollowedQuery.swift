@@ -31,8 +31,13 @@ final class FollowedQuery {
     /// Returns a query without the fields that do not affect the hit of a changed document.
     static func normalized(_ query: GrepQuery) -> GrepQuery {
         var query = query
-        (query.limit, query.cursor, query.maxBytes, query.maxReplyBytes) = (nil, nil, nil, nil)
-        (query.atLeast, query.consistency, query.options.searchesAllOwners) = ([], .one, false)
+        query.limit = nil
+        query.cursor = nil
+        query.maxBytes = nil
+        query.maxReplyBytes = nil
+        query.atLeast = []
+        query.consistency = .one
+        query.options.searchesAllOwners = false
         query.restriction = query.scope.map { GrepRestriction(onReplicas: $0) }
         return query
     }

@@ -37,7 +37,8 @@ struct FollowedQuerySet {
         }
         guard let followed = queries[query] else { return }
         while members.count <= followed.member { members.append(nil) }
-        (members[followed.member], followers[id]) = (followed, followed)
+        members[followed.member] = followed
+        followers[id] = followed
         followed.followers.append(id)
     }
 
@@ -47,7 +48,8 @@ struct FollowedQuerySet {
         guard let followed = followers.removeValue(forKey: id) else { return }
         followed.followers.removeAll { $0 == id }
         guard followed.followers.isEmpty else { return }
-        (queries[followed.query], members[followed.member]) = (nil, nil)
+        queries[followed.query] = nil
+        members[followed.member] = nil
         patterns.remove(followed.member)
     }
 

@@ -108,8 +108,10 @@ package struct CountTable {
         }
         if query.grouping == .total, entries.isEmpty { summary.counts = [GrepCount([], count: 0)] }
         summary.limitReached = entries.count > limit
-        (summary.unreadableValues, summary.ungrouped) = (self[.unreadable], self[.ungrouped])
-        (summary.untestedValues, summary.untimedValues) = (self[.untested], self[.untimed])
+        summary.unreadableValues = self[.unreadable]
+        summary.ungrouped = self[.ungrouped]
+        summary.untestedValues = self[.untested]
+        summary.untimedValues = self[.untimed]
         if self[.dropped] > 0 { summary.reasons.insert(.groups) }
     }
 

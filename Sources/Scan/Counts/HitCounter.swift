@@ -28,9 +28,11 @@ struct HitCounter {
         case .interval(let length): interval = max(1, length.wholeMilliseconds)
         case .total, .match, nil: break
         }
-        (readsValues, readsLines) = (extractor != nil, query.grouping == .match)
+        readsValues = extractor != nil
+        readsLines = query.grouping == .match
         isTotal = query.grouping == .total
-        (countsMatches, decodesValues) = (query.output == .matchCounts, query.target == .values)
+        countsMatches = query.output == .matchCounts
+        decodesValues = query.target == .values
     }
 
     /// Whether the JSON path may take long even for a small document.
@@ -133,11 +135,15 @@ extension GrepQuery {
     package mutating func prepareForCounting() {
         switch grouping {
         case nil: return
-        case .match: (output, options.decodesMatches) = (.lines, true)
+        case .match:
+            output = .lines
+            options.decodesMatches = true
         case .jsonPath: output = .lineCounts
         case .total, .prefix, .interval: if output == .lines { output = .lineCounts }
         }
-        (limit, contextBefore, contextAfter) = (nil, 0, 0)
+        limit = nil
+        contextBefore = 0
+        contextAfter = 0
         if binary == .report { binary = .splitAtNUL }
     }
 }

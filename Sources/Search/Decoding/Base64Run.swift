@@ -9,16 +9,19 @@ struct Base64Run {
     private let start: Int
 
     /// The number of consecutive characters that a whole value needs, and a run within a line.
-    static let (minWholeLength, minInlineLength) = (16, 24)
+    static let minWholeLength = 16
+    static let minInlineLength = 24
     /// The number of decoded bytes by which a run is judged, and one that would follow a prefix.
-    private static let (sampleSize, shiftedSampleSize) = (1024, 96)
+    private static let sampleSize = 1024
+    private static let shiftedSampleSize = 96
     private static let invalid: UInt8 = 64
 
     private static let digits: [UInt8] = {
         var digits = [UInt8](repeating: invalid, count: 256)
         let alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
         for (digit, byte) in alphabet.utf8.enumerated() { digits[Int(byte)] = UInt8(digit) }
-        (digits[Int(UInt8(ascii: "-"))], digits[Int(UInt8(ascii: "_"))]) = (62, 63)
+        digits[Int(UInt8(ascii: "-"))] = 62
+        digits[Int(UInt8(ascii: "_"))] = 63
         return digits
     }()
 
@@ -89,7 +92,8 @@ struct Base64Run {
         -> Range<Int>?
     {
         guard bytes.count - offset >= minLength else { return nil }
-        var (start, index) = (offset, offset)
+        var start = offset
+        var index = offset
         let size = bytes.count
         while index <= size {
             defer { index &+= 16 }
@@ -117,13 +121,15 @@ struct Base64Run {
         else { return false }
         return (0..<4).allSatisfy { shift in
             // Text has no control characters, and each byte from 0x80 to 0xbf follows a high one.
-            var (last, length) = (UInt8(0), 0)
+            var last = UInt8(0)
+            var length = 0
             _ = unsafe Base64Run(start: shift).read(run) { byte in
                 let continues = UTF8.isContinuation(byte)
                 guard byte < 0x80 ? byte.isPrintable : !continues || last >= 0x80,
                     last < 0xc0 || continues
                 else { return false }
-                (last, length) = (byte, length + 1)
+                last = byte
+                length += 1
                 return length < 12
             }
             return length < 12
@@ -230,15 +236,21 @@ struct Base64Run {
     @inline(__always)
     private func read(_ bytes: UnsafeRawBufferPointer, emit: (UInt8) -> Bool) -> Int {
         let digits = Self.digits
-        var (index, column, bits, bitCount) = (start, 0, 0, 0)
+        var index = start
+        var column = 0
+        var bits = 0
+        var bitCount = 0
         while index < bytes.count {
-            var (scalar, next) = unsafe (UInt32(bytes[index]), index + 1)
+            var scalar = unsafe UInt32(bytes[index])
+            var next = index + 1
             if scalar == 0x5c, let escape = unsafe Self.escape(in: bytes, at: index) {
                 (scalar, next) = escape
             }
             let digit = digits[Int(min(scalar, 255))]
             if digit != Self.invalid {
-                (bits, bitCount, column) = (bits &<< 6 | Int(digit), bitCount + 6, column + 1)
+                bits = bits &<< 6 | Int(digit)
+                bitCount += 6
+                column += 1
                 if bitCount >= 8 {
                     bitCount -= 8
                     guard emit(UInt8(truncatingIfNeeded: bits &>> bitCount)) else { break }

@@ -69,8 +69,10 @@ package struct DecodedValue {
         _ element: UnsafeRawBufferPointer, _ columns: [Range<Int>], _ decoder: ValueDecoder,
         unwrapped: [ValueDecoder.Payload]?
     ) {
-        (self.decoder, self.unwrapped) = (decoder, unwrapped)
-        (contents, annotations) = (columns.map { _ in nil }, columns.map { _ in nil })
+        self.decoder = decoder
+        self.unwrapped = unwrapped
+        contents = columns.map { _ in nil }
+        annotations = columns.map { _ in nil }
         layers.reserveCapacity(2)
         var next: DecodedText? = unsafe DecodedText(copying: element)
         var inner = columns.enumerated().map { Column(range: $1, root: $0) }
@@ -142,7 +144,8 @@ package struct DecodedValue {
     /// Returns `text` for a reader: a JSON string that encodes an object or array, such as the body
     /// of a Celery message, is replaced by it. Line numbers stay the same, and `size` grows.
     package mutating func expandStrings() -> DecodedText {
-        var (result, copied) = (DecodedText(bytes: [], encodings: encodings), 0)
+        var result = DecodedText(bytes: [], encodings: encodings)
+        var copied = 0
         let text = text
         unsafe text.withUnsafeBytes { bytes in
             guard unsafe ValueForms(of: bytes) == .encoded else { return }
@@ -186,9 +189,12 @@ package struct DecodedValue {
     /// sets `columns` to the places of these contents.
     private mutating func addLayer(_ text: DecodedText, _ columns: inout [Column]) -> DecodedText? {
         let depth = Self.maxDepth - layers.count
-        var (layer, inner) = (Layer(text: text), DecodedText(bytes: [], encodings: text.encodings))
-        var (places, runs) = ([Column](), [ValueDecoder.Payload]())
-        var (copied, scanned) = (0, 0)
+        var layer = Layer(text: text)
+        var inner = DecodedText(bytes: [], encodings: text.encodings)
+        var places = [Column]()
+        var runs = [ValueDecoder.Payload]()
+        var copied = 0
+        var scanned = 0
         var kryo = DecodedText(bytes: [], encodings: text.encodings.union(.kryo))
         unsafe text.bytes.withUnsafeBytes { bytes in
             for entry in columns {
@@ -202,7 +208,9 @@ package struct DecodedValue {
                     let (json, notes) = unsafe decoder.transcode(
                         bytes.part(column), after: entry.header)
                 {
-                    (contents[index], annotations[index], root) = (json.bytes, notes, nil)
+                    contents[index] = json.bytes
+                    annotations[index] = notes
+                    root = nil
                     serializers.formUnion(text.encodings.union(json.encodings))
                 } else if exceedsTranscodingLimit {
                     root = nil
@@ -254,7 +262,8 @@ package struct DecodedValue {
     /// Adds the layer in which the contents replace the stored columns.
     private mutating func addTranscodedLayer(_ columns: [Range<Int>]) {
         let stored = layers[0].text.bytes
-        var (text, copied) = (DecodedText(bytes: [], encodings: serializers), 0)
+        var text = DecodedText(bytes: [], encodings: serializers)
+        var copied = 0
         var binary: [Range<Int>] = []
         for (index, column) in columns.enumerated() {
             guard let content = contents[index] else { continue }
@@ -280,7 +289,8 @@ package struct DecodedValue {
     private static func gaps(in column: Range<Int>, between payloads: [ValueDecoder.Payload])
         -> [Range<Int>]
     {
-        var (gaps, start) = ([Range<Int>](), column.lowerBound)
+        var gaps = [Range<Int>]()
+        var start = column.lowerBound
         for payload in payloads {
             let end = column.lowerBound + payload.range.lowerBound
             if start < end { gaps.append(start..<end) }
@@ -296,7 +306,8 @@ package struct DecodedValue {
     {
         guard !runs.isEmpty else { return [] }
         for run in runs { producedBytes += run.content.count }
-        var (places, map) = ([Range<Int>](), SourceMap())
+        var places = [Range<Int>]()
+        var map = SourceMap()
         let bytes = text.bytes.replacing(runs) { output, run in
             let start = output.count
             for byte in run.content {

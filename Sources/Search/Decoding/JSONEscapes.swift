@@ -7,7 +7,8 @@ import GrepvineDistCore
 package enum JSONEscapes {
     typealias Escape = (scalar: UInt32, end: Int)
 
-    private static let (backslash, quote) = (UInt8(ascii: "\\"), UInt8(ascii: "\""))
+    private static let backslash = UInt8(ascii: "\\")
+    private static let quote = UInt8(ascii: "\"")
 
     /// Returns the escape sequence at `index`, or nil if there is none.
     @inline(__always)
@@ -37,7 +38,8 @@ package enum JSONEscapes {
         else { return nil }
         var unit: UInt32 = 0
         for offset in index + 2..<index + 6 {
-            let (digit, letter) = unsafe (bytes[offset] &- 0x30, (bytes[offset] | 0x20) &- 0x61)
+            let digit = unsafe bytes[offset] &- 0x30
+            let letter = unsafe (bytes[offset] | 0x20) &- 0x61
             guard digit < 10 || letter < 6 else { return nil }
             unit = unit << 4 | UInt32(digit < 10 ? digit : letter + 10)
         }
@@ -105,7 +107,8 @@ package enum JSONEscapes {
         didReplace: (Range<Int>, Range<Int>) -> Void = { _, _ in }
     ) -> [UInt8]? {
         var output: [UInt8] = []
-        var (copied, next) = (0, 0)
+        var copied = 0
+        var next = 0
         while next < text.count, let found = unsafe first(in: text, from: next) {
             let lineEnd = unsafe text.lineFeed(from: found, to: text.count)
             let span = unsafe quotedPart(
@@ -120,7 +123,8 @@ package enum JSONEscapes {
                 let place = output.count
                 append(escape.scalar, to: &output)
                 didReplace(start..<escape.end, place..<output.count)
-                (copied, index) = (escape.end, escape.end)
+                copied = escape.end
+                index = escape.end
             }
             next = lineEnd + 1
         }
@@ -178,7 +182,8 @@ package enum JSONEscapes {
         _ text: UnsafeRawBufferPointer, to output: inout [UInt8], _ isAbridged: Bool
     ) {
         guard isAbridged, text.count > 56 else { return unsafe output.append(raw: text) }
-        var (head, tail) = (0, text.count)
+        var head = 0
+        var tail = text.count
         for _ in 1..<Gram.longLength {
             repeat { head += 1 } while unsafe head < 28 && text[head] & 0xc0 == 0x80
             repeat { tail -= 1 } while unsafe tail > text.count - 28 && text[tail] & 0xc0 == 0x80

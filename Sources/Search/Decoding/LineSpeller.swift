@@ -29,7 +29,8 @@ struct LineSpeller: Sendable {
         if case .everyLine = finder.strategy { return nil }
         var result = DecodedText(bytes: [], encodings: [])
         var places = expansions.map { _ in -1 ..< -1 }
-        var (next, copied) = (0, 0)
+        var next = 0
+        var copied = 0
         // A probe may see only a slice of a document.
         var isAllJSON: Bool? = isProbe ? true : nil
         func isJSON(_ line: UnsafeRawBufferPointer) -> Bool {
@@ -95,7 +96,8 @@ struct LineSpeller: Sendable {
     private func escapesMoveMatches(in line: UnsafeRawBufferPointer, _ finder: inout LineFinder)
         -> Bool
     {
-        var (start, hasEscape) = (0, !showsOriginals)
+        var start = 0
+        var hasEscape = !showsOriginals
         while !hasEscape,
             let escape = unsafe firstEscape(
                 in: line, from: start, isMatch: true, finder.significantEscapes)
@@ -159,7 +161,8 @@ struct LineSpeller: Sendable {
                 || line.contains(#"[\""#.utf8),
             unsafe twice.withUnsafeBytes({ unsafe finder.hasMatchingLine($0) })
         {
-            (match, isNested) = (twice, true)
+            match = twice
+            isNested = true
         }
         guard let match else { return nil }
         var text = DecodedText(bytes: match, encodings: .jsonEscapes)

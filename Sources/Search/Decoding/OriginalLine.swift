@@ -33,7 +33,8 @@ extension DecodedText {
         guard !originals.isEmpty else { return bytes }
         var pending: ArraySlice<Range<Int>> = []
         exchange(&matches, with: PackedMatches()).forEachRange { pending.append($0) }
-        var (text, copied) = ([UInt8](), 0)
+        var text = [UInt8]()
+        var copied = 0
         // Removes the matches that start before an offset, and makes them relative to `copied`.
         func take(before end: Int) -> [Range<Int>] {
             let taken = pending.prefix { $0.lowerBound < end }
@@ -70,7 +71,8 @@ extension [OriginalLine] {
             guard count > 0 else { continue }
             let original = self[count - 1]
             if original.place == line.offset..<line.offset + line.bytes.count {
-                (lines[index].bytes, lines[index].offset) = (original.bytes, original.offset)
+                lines[index].bytes = original.bytes
+                lines[index].offset = original.offset
                 lines[index].matches = original.ranges(of: line.matches)
             } else if line.offset > original.place.upperBound {
                 lines[index].offset +=

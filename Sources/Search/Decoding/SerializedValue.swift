@@ -19,7 +19,8 @@ import GrepvineDocuments
 
     /// Reads a string. Returns false if it is anything else.
     package func read(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        unsafe (stored, content) = (bytes, bytes)
+        unsafe stored = bytes
+        unsafe content = bytes
         if unwrapped != nil { unwrapped = nil }
         encodings = []
         var header: ArraySlice<UInt8> = []
@@ -27,9 +28,8 @@ import GrepvineDocuments
             guard let payload = unwrap() else { return false }
             // The array does not change while `unwrapped` holds it.
             unsafe content = payload.content.withUnsafeBytes { unsafe $0 }
-            (header, encodings) = (
-                unsafe ArraySlice(bytes[..<payload.range.lowerBound]), payload.encodings
-            )
+            header = unsafe ArraySlice(bytes[..<payload.range.lowerBound])
+            encodings = payload.encodings
         }
         guard let serializer = unsafe try? transcoder.read(content, after: header) else {
             return false

@@ -9,12 +9,14 @@ struct SignificantEscapes: Sendable {
     private let isNullable: Bool
     private let maxMatchLength: Int
 
-    private static let (backslash, quote) = (UInt8(ascii: "\\"), UInt8(ascii: "\""))
+    private static let backslash = UInt8(ascii: "\\")
+    private static let quote = UInt8(ascii: "\"")
     /// The length of the longest character or escape that an assertion may examine.
     private static let margin = 6
 
     init(_ syntax: RegexAST) {
-        (hasWordAssertions, isNullable) = (syntax.hasWordAssertions, syntax.isNullable)
+        hasWordAssertions = syntax.hasWordAssertions
+        isNullable = syntax.isNullable
         maxMatchLength = syntax.maxMatchLength ?? Int(Int32.max)
         syntax.forEachSet { set in
             if let ascii = ByteSet.covering(set, length: 1) { members = members.union(ascii[0]) }
@@ -56,7 +58,8 @@ struct SignificantEscapes: Sendable {
     /// - Parameter escapes: The part of the line in which escapes have not been examined.
     func context(in line: UnsafeRawBufferPointer, ofEscapesIn escapes: Range<Int>) -> Range<Int>? {
         let text = unsafe line.part(0..<escapes.upperBound)
-        var (context, next) = (Range<Int>?.none, escapes.lowerBound)
+        var context = Range<Int>?.none
+        var next = escapes.lowerBound
         while let (index, escape) = unsafe JSONEscapes.find(in: text, from: next) {
             if let context, index >= context.upperBound { break }
             next = escape.end

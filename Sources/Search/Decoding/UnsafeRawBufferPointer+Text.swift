@@ -88,7 +88,9 @@ extension UnsafeRawBufferPointer {
     var textScore: Int {
         if unsafe isText(0..<count) { return .max }
         let weights = textWeights
-        var (index, score, best) = (0, 0, 0)
+        var index = 0
+        var score = 0
+        var best = 0
         while index < count {
             let byte = unsafe self[index]
             // Branches on random bytes are slow, so one test covers the first two of a scalar.
@@ -96,9 +98,11 @@ extension UnsafeRawBufferPointer {
             if pair & 0xc0c0 == 0xc080,
                 let (_, length) = unsafe UTF8Decoding.scalar(in: self, at: index)
             {
-                (index, score) = (index + length, score + (length == 2 ? 1 : 3))
+                index += length
+                score += (length == 2 ? 1 : 3)
             } else {
-                (index, score) = (index + 1, Swift.max(0, score + weights[Int(byte)]))
+                index += 1
+                score = Swift.max(0, score + weights[Int(byte)])
             }
             best = Swift.max(best, score)
         }

@@ -31,7 +31,11 @@ struct ValueDecoder {
     /// The cost of starting a decompressor, as a number of input bytes.
     private static let attemptCost = 1024
 
-    init(limit: Int) { (self.limit, budget, inputBudget) = (limit, limit, 4 * limit) }
+    init(limit: Int) {
+        self.limit = limit
+        budget = limit
+        inputBudget = 4 * limit
+    }
 
     /// Returns the JSON of a value that a serializer has written, or nil for any other value.
     mutating func transcode(_ bytes: UnsafeRawBufferPointer, after header: ArraySlice<UInt8>)
@@ -41,7 +45,8 @@ struct ValueDecoder {
         switch unsafe Serializer.transcode(bytes, after: header, limit: limit - transcodedBytes) {
         case .unrecognized: return nil
         case .oversized:
-            (exceedsTranscodingLimit, work) = (true, work + limit)
+            exceedsTranscodingLimit = true
+            work += limit
             return nil
         case .document(let json, let serializer, let annotations):
             transcodedBytes += json.count
@@ -120,7 +125,8 @@ struct ValueDecoder {
     /// Returns whether the header in a run begins a stream, and is not there by chance.
     private mutating func hasStream(_ run: Base64Run, in bytes: UnsafeRawBufferPointer) -> Bool {
         var trial = self
-        (trial.budget, trial.failures) = (Self.trialBytes, [])
+        trial.budget = Self.trialBytes
+        trial.failures = []
         let payloads = unsafe run.decode(in: bytes).content.withUnsafeBytes {
             unsafe trial.streams(in: $0, depth: 1)
         }
@@ -166,7 +172,8 @@ extension [UInt8] {
     )
         -> [UInt8]
     {
-        var (output, copied) = ([UInt8](), 0)
+        var output = [UInt8]()
+        var copied = 0
         for payload in payloads {
             output += self[copied..<payload.range.lowerBound]
             append(&output, payload)

@@ -69,7 +69,9 @@ package enum ValueForms: UInt8, Sendable {
             unsafe Base64Run.candidate(in: bytes, from: 0, Base64Run.minWholeLength) == nil,
             unsafe !Self.hasSerializedColumn(bytes)
         else { return }
-        var (forms, next, field) = (Self.plain, 0, 0)
+        var forms = Self.plain
+        var next = 0
+        var field = 0
         while let index = unsafe JSONEscapes.first(in: bytes, from: next) {
             next = index + 2
             if unsafe bytes[index + 1] == 0x5c {
@@ -85,7 +87,8 @@ package enum ValueForms: UInt8, Sendable {
     }
 
     private static func hasSerializedColumn(_ lines: UnsafeRawBufferPointer) -> Bool {
-        var (start, lineEnd) = (0, -1)
+        var start = 0
+        var lineEnd = -1
         while start < lines.count {
             if start > lineEnd { lineEnd = unsafe lines.lineFeed(from: start, to: lines.count) }
             let end = unsafe lines.first(of: 9, from: start, to: lineEnd)

@@ -40,5 +40,8 @@ package struct DocumentText {
     package var json: [UInt8]
     package var kind: DocumentKind
 
-    package init(_ json: [UInt8], _ kind: DocumentKind) { (self.json, self.kind) = (json, kind) }
+    package init(_ json: [UInt8], _ kind: DocumentKind) {
+        self.json = json
+        self.kind = kind
+    }
 }

@@ -29,7 +29,8 @@ import GrepvineDocuments
     /// escapes, and one for the innermost document's own.
     static let maxDepth = 3
     /// The limit on `size`, and the bookkeeping for a string that counts towards it.
-    private static let (maxBytes, bytesPerString) = (2 * DecodedValue.maxBytes, 128)
+    private static let maxBytes = 2 * DecodedValue.maxBytes
+    private static let bytesPerString = 128
 
     private let root: JSONNode
     private let scope: Scope
@@ -48,7 +49,9 @@ import GrepvineDocuments
     private lazy var isKnownAsEncoded = unsafe kind.hasEncodedStrings(in: root.bytes)
 
     init(in root: JSONNode, _ kind: DocumentKind, scope: Scope) {
-        (self.root, self.kind, self.scope) = (root, kind, scope)
+        self.root = root
+        self.kind = kind
+        self.scope = scope
         annotate(root, kind)
     }
 
@@ -72,7 +75,8 @@ import GrepvineDocuments
     @Sendable static func mayExist(in string: JSONNode, mayBeEncoded: Bool) -> Bool {
         // JSON begins with a bracket or with whitespace, either of which may be escaped.
         guard unsafe mayBeEncoded || "{[ \\".utf8.contains(string.bytes[1]) else { return false }
-        var (buffer, mayExist) = ([UInt8](), false)
+        var buffer = [UInt8]()
+        var mayExist = false
         unsafe string.withText(buffer: &buffer) { text in
             let first = unsafe text.first { $0 > UInt8(ascii: " ") }
             let last = unsafe text.last { $0 > UInt8(ascii: " ") }
@@ -95,7 +99,8 @@ import GrepvineDocuments
 
     private func isBinary(_ string: JSONNode) -> Bool {
         guard isField(string) else { return !binary.isEmpty && binary.contains(string) }
-        var (buffer, isBinary) = ([UInt8](), false)
+        var buffer = [UInt8]()
+        var isBinary = false
         unsafe string.withText(buffer: &buffer) { isBinary = unsafe $0.isBinary }
         return isBinary
     }

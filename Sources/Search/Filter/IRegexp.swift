@@ -35,7 +35,8 @@ final class IRegexp: Sendable {
     }
 
     func matches(_ text: UnsafeRawBufferPointer) -> Bool {
-        var (nfa, poller) = (nfa, CancellationPoller())
+        var nfa = nfa
+        var poller = CancellationPoller()
         return unsafe nfa.matches(text, from: 0, to: text.count, &poller)
     }
 }

@@ -27,7 +27,9 @@ final class JSONEvaluator {
     }
 
     /// The limits on work, whose unit is about the cost of reading one byte.
-    private static let (minWork, workPerByte, maxWork) = (256 << 10, 1024, 512 << 20)
+    private static let minWork = 256 << 10
+    private static let workPerByte = 1024
+    private static let maxWork = 512 << 20
     private static let workPerStep = 32
     private static let maxNodes = 1 << 20
     private static let maxComputedRegexes = 64
@@ -51,7 +53,8 @@ final class JSONEvaluator {
         entering scope: EmbeddedDocuments.Scope
     ) {
         guard let root = unsafe JSONNode(document) else { return nil }
-        (self.root, isFields) = (root, kind.isFields)
+        self.root = root
+        isFields = kind.isFields
         embedded = EmbeddedDocuments(in: root, kind, scope: scope)
     }
 
@@ -59,7 +62,10 @@ final class JSONEvaluator {
     func test(_ expression: JSONExpression) -> Bool? { try? holds(expression, at: root) }
 
     /// Forgets the results of earlier queries, before one that was parsed from another text.
-    func reset() { (absoluteResults, heldNodes) = ([:], 0) }
+    func reset() {
+        absoluteResults = [:]
+        heldNodes = 0
+    }
 
     /// Calls `body` with each selected node, and returns whether these are all. Returns nil,
     /// without any call, at a limit.
@@ -110,7 +116,8 @@ final class JSONEvaluator {
         throws(Untestable)
     {
         // Recursion would need the document's depth of stack for each filter within another.
-        var (next, pending) = (Optional(node), [JSONNode]())
+        var next = Optional(node)
+        var pending = [JSONNode]()
         var start: JSONNode?
         while let node = next {
             if let container = try enter(node, below: start, segment, &result) {
@@ -348,7 +355,8 @@ final class JSONEvaluator {
         throws(Untestable) -> Bool?
     {
         try charge()
-        let (first, second) = (try scalar(of: left), try scalar(of: right))
+        let first = try scalar(of: left)
+        let second = try scalar(of: right)
         // Unknown bytes can only be found equal to the same bytes.
         guard isKnown(left) && isKnown(right) || first != nil && first == second else { return nil }
         if let one = number(left, first), let other = number(right, second) {
@@ -372,7 +380,8 @@ final class JSONEvaluator {
         // Following references could go round a cycle.
         guard left.isContainer, right.isContainer else { return nil }
         guard left.isArray == right.isArray else { return false }
-        let (first, second) = (try entries(of: left), try entries(of: right))
+        let first = try entries(of: left)
+        let second = try entries(of: right)
         defer { heldNodes -= first.count + second.count }
         guard first.count == second.count else { return false }
         var isKnown = true

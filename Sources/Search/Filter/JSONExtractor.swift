@@ -36,10 +36,10 @@ package struct JSONExtractor: Sendable {
     }
 
     private init(_ query: JSONQuery, isRaw: Bool) {
-        (self.query, scope) = (query, isRaw ? .json : .encoded)
-        (prefixes, hasDescendantSegment) = (
-            PathPrefixes(query.prefixes), query.hasDescendantSegment
-        )
+        self.query = query
+        scope = isRaw ? .json : .encoded
+        prefixes = PathPrefixes(query.prefixes)
+        hasDescendantSegment = query.hasDescendantSegment
         // Two descendant segments can select a node repeatedly, but the matcher reports it once.
         if query.segments.count(where: \.isDescendant) <= 1, let path = query.onePassPath() {
             hasFastPath = matcher.add(path, number: 0)
@@ -56,7 +56,8 @@ package struct JSONExtractor: Sendable {
         var last: JSONNode?
         var count = 0
         let outcome = unsafe matcher.walk(document, mayBeEncoded: isEncoded) { _, value in
-            (last, count) = (value, count + 1)
+            last = value
+            count += 1
             return false
         }
         guard outcome == .complete else {

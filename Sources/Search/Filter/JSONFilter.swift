@@ -57,7 +57,8 @@ package struct JSONFilter: Sendable {
         prefixes = PathPrefixes(queries.flatMap(\.prefixes))
         if isRaw { scope = .json }
         if let first = link(root, Self.accept, Self.reject) {
-            (firstBranch, hasFastPath) = (first, true)
+            firstBranch = first
+            hasFastPath = true
         } else {
             hasNestedSteps = true
         }
@@ -78,7 +79,9 @@ package struct JSONFilter: Sendable {
         case .exists(let query): path = query.onePassPath()
         case .comparison(.query(let query), let comparison, .literal(let value)):
             path = query.onePassPath((comparison: comparison, value: value))
-        case .regex(.query(let query), let regex): (path, search) = (query.onePassPath(), regex)
+        case .regex(.query(let query), let regex):
+            path = query.onePassPath()
+            search = regex
         case .comparison, .regex, .computedRegex: path = nil
         }
         guard let path else { return nil }
@@ -237,7 +240,8 @@ package struct JSONFilter: Sendable {
     @inline(never)
     private func search(_ value: JSONNode, path: Int) -> Bool {
         guard value.isString, let regex = searches[path] else { return false }
-        var (buffer, isMatch) = ([UInt8](), false)
+        var buffer = [UInt8]()
+        var isMatch = false
         unsafe value.withText(buffer: &buffer) { isMatch = unsafe regex.matches($0) }
         return isMatch
     }

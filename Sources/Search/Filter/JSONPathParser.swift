@@ -223,7 +223,8 @@ struct JSONPathParser: ScalarParser {
     }
 
     private mutating func name() throws(PatternError) -> [UInt8] {
-        let (start, isLenient) = (next, acceptsRedisNames && !isInFilter)
+        let start = next
+        let isLenient = acceptsRedisNames && !isInFilter
         let name = take { Self.isInName($0) || isLenient && "#$%+/:^`".unicodeScalars.contains($0) }
         guard let first = name.unicodeScalars.first, isLenient || !Self.isInInteger(first) else {
             throw PatternError(

@@ -27,7 +27,8 @@ package struct JSONProjection: Sendable {
         else { return nil }
         var object = [UInt8(ascii: "{")]
         for (label, paths) in members {
-            var (values, count) = ([UInt8](), 0)
+            var values = [UInt8]()
+            var count = 0
             for path in paths where count == 0 {
                 evaluator.reset()
                 let isComplete = evaluator.forEachNode(of: path) { node in
@@ -79,9 +80,9 @@ package struct JSONProjection: Sendable {
         {
             object = unsafe text.json.withUnsafeBytes { unsafe self.object(of: $0, text.kind) }
         }
-        (totals.matchingLines, totals.matches, totals.binaryOffset) = (
-            object == nil ? 0 : 1, 0, nil
-        )
+        totals.matchingLines = object == nil ? 0 : 1
+        totals.matches = 0
+        totals.binaryOffset = nil
         totals.encodings.remove(.jsonEscapes)
         if object == nil, !totals.encodings.isUnreadable { totals.encodings = .untested }
         hits.replaceLast(totals, lines: object.map(Self.block) ?? [])

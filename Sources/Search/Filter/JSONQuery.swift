@@ -85,7 +85,8 @@ package struct JSONQuery: JSONLocator {
     /// The steps that lead to all that the query reads: its own, and those of each `$` in its
     /// filters. The steps end at a segment that needs the whole of its nodes.
     var prefixes: [[JSONPath.Step]] {
-        var (steps, inner) = ([JSONPath.Step](), [[JSONPath.Step]]())
+        var steps = [JSONPath.Step]()
+        var inner = [[JSONPath.Step]]()
         var hasEnded = false
         for segment in segments {
             for case .filter(let expression) in segment.selectors {

@@ -74,9 +74,9 @@ package struct BlockSet: Hashable, Sendable {
     mutating func formIntersection(_ row: SignatureLayout.Row, of rows: IndexSection) {
         guard row.start + 8 * words.count <= rows.count else { return }
         let low = UInt64(0xff >> row.rotation) &* 0x0101_0101_0101_0101
-        let (source, right, left) = unsafe (
-            rows.bytes.address(row.start), row.rotation, 8 - row.rotation
-        )
+        let source = unsafe rows.bytes.address(row.start)
+        let right = row.rotation
+        let left = 8 - row.rotation
         unsafe words.withUnsafeMutableBufferPointer { words in
             for line in stride(from: 0, to: words.count, by: 8)
             where (0..<8).reduce(0, { unsafe $0 | words[line &+ $1] }) != 0 {

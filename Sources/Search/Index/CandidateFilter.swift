@@ -8,7 +8,9 @@ struct CandidateFilter {
     private static let firstAlternatives = 4
     /// Estimated costs, as the number of bytes that could be scanned in the same time: to look up a
     /// gram, to intersect one word of a row, and to start on a candidate.
-    private static let (lookupCost, wordCost, candidateCost) = (500, 8, 256)
+    private static let lookupCost = 500
+    private static let wordCost = 8
+    private static let candidateCost = 256
 
     /// Keeps the blocks that may contain all of `grams`.
     func keep(_ grams: [Gram], in set: inout BlockSet) {

@@ -15,7 +15,10 @@ package struct IndexInput {
         forms: ValueForms = .plain
     ) {
         self.forms = forms
-        (self.record, self.key, self.value, self.partition) = (record, key, value, partition)
+        self.record = record
+        self.key = key
+        self.value = value
+        self.partition = partition
     }
 }
 
@@ -58,7 +61,8 @@ package struct IndexInput {
                 input.partition, record: input.record, forms: input.forms))
         let first = entries.first ?? entry
         commonPrefixLength = min(commonPrefixLength, Int(first.keyLength), input.key.count)
-        let (left, right) = unsafe (key(of: first), key(of: entry))
+        let left = unsafe key(of: first)
+        let right = unsafe key(of: entry)
         var same = 0
         while same < commonPrefixLength, unsafe left[same] == right[same] { same += 1 }
         commonPrefixLength = same

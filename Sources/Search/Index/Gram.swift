@@ -14,7 +14,8 @@ struct Gram: Hashable, Sendable {
     /// The number of zero bytes with which the text for `forEachLong` must end.
     static let padding = 32
     /// The numbers of grams that are looked up for one string.
-    private static let (maxTrigrams, maxLongGrams) = (32, 16)
+    private static let maxTrigrams = 32
+    private static let maxLongGrams = 16
 
     var isLong: Bool { bits >> 32 != 0 }
 
@@ -59,11 +60,13 @@ struct Gram: Hashable, Sendable {
         for start in stride(from: 0, to: text.count - padding, by: padding - longLength + 1) {
             @inline(__always)
             func lanes(_ low: Unicode.Scalar, _ high: Unicode.Scalar) -> UInt32 {
-                let (low, high) = (UInt8(ascii: low), UInt8(ascii: high))
+                let low = UInt8(ascii: low)
+                let high = UInt8(ascii: high)
                 return unsafe UInt32(grepvine_lanes_between(text.address(start), low, high))
                     | UInt32(grepvine_lanes_between(text.address(start + 16), low, high)) << 16
             }
-            var (members, digits) = (lanes("-", ":") | lanes("@", "z"), lanes("0", "9"))
+            var members = lanes("-", ":") | lanes("@", "z")
+            var digits = lanes("0", "9")
             // Each step doubles the number of bytes that a bit stands for.
             for step in 0..<3 {
                 members &= members >> (1 << step)

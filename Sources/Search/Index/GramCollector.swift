@@ -44,7 +44,8 @@ struct GramCollector {
 
     @inline(never)
     private mutating func addShortGrams(of text: UnsafeRawBufferPointer, length: Int, bit: UInt8) {
-        let (layout, first) = (layout, count)
+        let layout = layout
+        let first = count
         // A term is below `termCount`, and is counted once.
         count = unsafe blocks.withUnsafeMutableBufferPointer { blocks in
             unsafe terms.withUnsafeMutableBufferPointer { terms in
@@ -89,7 +90,8 @@ struct GramCollector {
     private static func fold(
         _ text: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer
     ) -> Int {
-        var (index, length) = (0, 0)
+        var index = 0
+        var length = 0
         func append(_ byte: UInt8) {
             unsafe output[length] = byte
             length &+= 1

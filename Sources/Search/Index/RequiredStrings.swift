@@ -102,7 +102,8 @@ struct RequiredStrings {
         guard minCount > 0 else { return }
         clauses = item.clauses
         guard let itemExact = item.exact else {
-            (prefixes, suffixes) = (item.prefixes, item.suffixes)
+            prefixes = item.prefixes
+            suffixes = item.suffixes
             return
         }
         var run: StringSet = [[]]

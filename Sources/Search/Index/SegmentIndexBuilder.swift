@@ -63,8 +63,10 @@
         let termBits = min(
             max(59 - textBytes.leadingZeroBitCount, range.lowerBound), range.upperBound)
         let layout = SignatureLayout(blockCount: blocks.count, termBits: termBits)
-        var (reader, collector) = (unsafe BlockReader(segment, blocks), GramCollector(layout))
-        var (counts, estimatedBytes) = (TermCounts(layout), 0)
+        var reader = unsafe BlockReader(segment, blocks)
+        var collector = GramCollector(layout)
+        var counts = TermCounts(layout)
+        var estimatedBytes = 0
         for (group, weight) in reader.sample(groups: Self.sampledGroups) {
             let bytes = unsafe reader.read(group, decode, decompress, shouldStop) { block, text in
                 unsafe collector.add(text, block: block) { counts.add(long: $0, weight: weight) }
@@ -112,7 +114,8 @@
         of entries: [DocumentTableBuilder.Entry], _ parts: inout SegmentIndexParts,
         _ decompress: (Int) -> [UInt8], _ shouldStop: () -> Bool
     ) -> [Block]? {
-        var (documents, slices): ([Block], [Block]) = ([], [])
+        var documents: [Block] = []
+        var slices: [Block] = []
         for (number, entry) in entries.enumerated() {
             if partialRecords.contains(Int(entry.record)) {
                 parts.partial.append(littleEndian: UInt32(number))

@@ -44,7 +44,8 @@ struct TermCounts {
         rowNumbers = Array(repeating: 0, count: layout.termCount)
         let terms = counts.blocks.indices.filter { counts.blocks[$0] > 0 }
         let precision = precision(of: terms, counts, maxBytes: maxBytes - presentTerms.count)
-        var (postings, nextRow) = (counts.longGrams, 1)
+        var postings = counts.longGrams
+        var nextRow = 1
         for term in terms {
             let count = counts.blocks[term]
             guard 64 * commonBytes(count) < count * precision, nextRow < SignatureLayout.everyBlock
@@ -123,7 +124,8 @@ struct TermCounts {
     /// Stores the terms and the rows, once every group has been written.
     mutating func finish(into parts: inout SegmentIndexParts) {
         for _ in delayed.indices { set(0, at: 0) }
-        (parts.presentTerms, parts.commonTerms) = (presentTerms, commonTerms)
+        parts.presentTerms = presentTerms
+        parts.commonTerms = commonTerms
         parts.rows = unsafe Array(rows)
     }
 }

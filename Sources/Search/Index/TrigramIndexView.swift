@@ -29,13 +29,21 @@ package struct TrigramIndexView: Sendable {
         let header = section(0)
         guard header.count == Self.headerBytes else { return nil }
         func field(_ number: Int) -> Int { Int(header.uint32(4 * number)) }
-        (segmentBytes, originalBytes) = (field(0), field(3) * 8)
-        (documentCount, blockCount) = (field(1), field(1) + field(2))
+        segmentBytes = field(0)
+        originalBytes = field(3) * 8
+        documentCount = field(1)
+        blockCount = field(1) + field(2)
         layout = SignatureLayout(
             blockCount: blockCount, termBits: field(4), hashCount: field(5), sharedBytes: field(6))
-        (documentTable, sliceTable, presentTerms) = (section(1), section(2), section(3))
-        (commonTerms, rows, unreadable, partial) = (section(4), section(5), section(6), section(7))
-        (opaque, unrecognized) = (section(8), section(9))
+        documentTable = section(1)
+        sliceTable = section(2)
+        presentTerms = section(3)
+        commonTerms = section(4)
+        rows = section(5)
+        unreadable = section(6)
+        partial = section(7)
+        opaque = section(8)
+        unrecognized = section(9)
         guard documentTable.count == documentCount * Self.documentBytes,
             sliceTable.count == field(2) * Self.sliceBytes,
             SignatureLayout.termBitRange.contains(layout.termBits),
@@ -65,7 +73,8 @@ package struct TrigramIndexView: Sendable {
         var next = range.lowerBound
         let end = min(range.upperBound, documentCount)
         var ahead = next
-        var (batch, count) = (InlineArray<128, IndexedDocument>(repeating: .init()), 0)
+        var batch = InlineArray<128, IndexedDocument>(repeating: .init())
+        var count = 0
         func flush() {
             unsafe batch.span.extracting(first: count).withUnsafeBufferPointer {
                 unsafe found.append(contentsOf: $0)
@@ -73,7 +82,8 @@ package struct TrigramIndexView: Sendable {
             count = 0
         }
         while found.count + count < limit, let start = candidates.first(in: min(next, end)..<end) {
-            let (first, last) = (start & ~63, min(end, (start | 63) + 1))
+            let first = start & ~63
+            let last = min(end, (start | 63) + 1)
             var members = candidates.words[start >> 6] & UInt64.max << UInt64(start - first)
             members &= UInt64.max >> UInt64(64 - (last - first))
             // The entries of few candidates are far apart, so they are requested in advance.
@@ -122,7 +132,8 @@ package struct TrigramIndexView: Sendable {
     package func removeDocuments(
         from set: inout BlockSet, upTo decided: ValueForms, exceptAt passing: BlockSet
     ) {
-        let (highest, last) = (decided.rawValue, UInt(segmentBytes))
+        let highest = decided.rawValue
+        let last = UInt(segmentBytes)
         for first in stride(from: 0, to: documentCount, by: 64) where set.words[first / 64] != 0 {
             var removed: UInt64 = 0
             for number in first..<min(documentCount, first + 64) {
@@ -148,7 +159,8 @@ package struct TrigramIndexView: Sendable {
         guard block >= documentCount, block < blockCount else { return nil }
         let row = (block - documentCount) * Self.sliceBytes
         let document = Int(sliceTable.uint32(row))
-        let (start, end) = (Int(sliceTable.uint32(row + 4)), Int(sliceTable.uint32(row + 8)))
+        let start = Int(sliceTable.uint32(row + 4))
+        let end = Int(sliceTable.uint32(row + 8))
         guard document < documentCount, start <= end, end <= originalBytes else { return nil }
         return (document, start..<end)
     }
@@ -188,7 +200,8 @@ package struct TrigramIndexView: Sendable {
 
     /// Returns nil unless the term is common.
     private func rowNumber(of term: Int) -> Int? {
-        let (entries, lowest) = (0..<commonTerms.count / 4, term << SignatureLayout.rowNumberBits)
+        let entries = 0..<commonTerms.count / 4
+        let lowest = term << SignatureLayout.rowNumberBits
         let entry = entries.partitionPoint { commonTerms.uint32(4 * $0) < lowest }
         guard entries.contains(entry) else { return nil }
         let number = Int(commonTerms.uint32(4 * entry)) - lowest

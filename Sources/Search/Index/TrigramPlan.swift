@@ -27,7 +27,10 @@ package struct TrigramPlan: Sendable {
         package var unrecognized: (all: BlockSet, possible: BlockSet)?
 
         /// Creates the result that rules out none of `blocks`.
-        package init(_ blocks: BlockSet) { (self.blocks, matching) = (blocks, blocks) }
+        package init(_ blocks: BlockSet) {
+            self.blocks = blocks
+            matching = blocks
+        }
     }
 
     /// The strings of which a matching line contains one from each clause.
@@ -43,9 +46,8 @@ package struct TrigramPlan: Sendable {
     private static let maxClauses = 6
 
     package init(_ query: GrepQuery) throws(PatternError) {
-        (target, reportsUnrecognized) = (
-            query.target, query.reportedEncodings.contains(.unrecognized)
-        )
+        target = query.target
+        reportsUnrecognized = query.reportedEncodings.contains(.unrecognized)
         let clauses =
             query.requiresMatchingLine && target != .keys && !query.hasLongPattern
             ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []

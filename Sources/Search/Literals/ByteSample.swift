@@ -91,9 +91,11 @@ extension ByteSample {
 
     private func occurrences(_ prefilter: Prefilter) -> Int {
         unsafe bytes.withUnsafeBytes { text in
-            var (count, index) = (0, 0)
+            var count = 0
+            var index = 0
             while let offset = unsafe prefilter.first(in: text, from: index, to: text.count) {
-                (count, index) = (count + 1, offset + 1)
+                count += 1
+                index = offset + 1
             }
             return count
         }

@@ -23,7 +23,10 @@ struct ByteSequences: Equatable, Sendable {
     }
 
     /// Creates the empty sequence at the place of some assertions.
-    init(_ looks: LookAroundSet) { (sequences, self.looks) = ([[]], looks) }
+    init(_ looks: LookAroundSet) {
+        sequences = [[]]
+        self.looks = looks
+    }
 
     /// Creates a sequence for each scalar of a small set, and so needs no exceptions. The two cases
     /// of an ASCII letter share one. Returns nil for any other set.
@@ -46,7 +49,8 @@ struct ByteSequences: Equatable, Sendable {
         guard let lowest = set.ranges.first.flatMap({ Unicode.Scalar($0.lowerBound) }),
             let shortest = ByteSet.covering(set, length: UTF8.width(lowest)), shortest[0].count < 80
         else { return nil }
-        (sequences, hasLineFeedSymbol) = ([shortest], set.contains(.lineFeedSymbol))
+        sequences = [shortest]
+        hasLineFeedSymbol = set.contains(.lineFeedSymbol)
         for length in stride(from: shortest.count + 1, through: 4, by: 1) {
             addExceptions(ByteSet.covering(set, length: length, maxOffsets: 2) ?? [])
         }
@@ -54,7 +58,8 @@ struct ByteSequences: Equatable, Sendable {
 
     /// Returns nil if a part is nil, or the sequences are too many.
     init?(unionOf parts: some Sequence<ByteSequences?>) {
-        (sequences, endsWord) = ([], true)
+        sequences = []
+        endsWord = true
         for part in parts {
             guard let part, sequences.count + part.sequences.count <= Self.maxCount else {
                 return nil
@@ -67,7 +72,8 @@ struct ByteSequences: Equatable, Sendable {
 
     /// Returns all concatenations, or nil if they are too many or too long.
     func followed(by other: ByteSequences) -> ByteSequences? {
-        let (left, right) = (sequences.count, other.sequences.count)
+        let left = sequences.count
+        let right = other.sequences.count
         guard left * right <= max(left, right, Prefilter.bucketCount) else { return nil }
         var product = self
         product.sequences = sequences.flatMap { head in other.sequences.map { head + $0 } }
@@ -84,7 +90,8 @@ struct ByteSequences: Equatable, Sendable {
     /// Replaces each sequence with a part of it. Returns nil if `part` does so for any.
     func narrowed(to part: ([ByteSet]) -> [ByteSet]?) -> ByteSequences? {
         var result = self
-        (result.sequences, result.endsWord) = (sequences.compactMap(part), false)
+        result.sequences = sequences.compactMap(part)
+        result.endsWord = false
         return result.sequences.count == sequences.count ? result : nil
     }
 

@@ -17,7 +17,8 @@ struct ByteSet: Hashable, Sendable {
             let shift = 6 * (length - 1 - offset)
             let marker: UInt32 = offset > 0 ? 0x80 : length > 1 ? 0xf00 >> length & 0xf0 : 0
             let mask: UInt32 = length > 1 ? 0x3f : 0x7f
-            var (bytes, next) = (ByteSet(), span.lowerBound >> shift)
+            var bytes = ByteSet()
+            var next = span.lowerBound >> shift
             for range in ranges {
                 let low = max(next, range.lowerBound >> shift)
                 next = min(range.upperBound, span.upperBound) >> shift + 1
@@ -70,7 +71,8 @@ struct ByteSet: Hashable, Sendable {
     /// The bytes that combine the high nibble of one member with the low nibble of another. A
     /// vector test cannot tell them from the members.
     var nibbleClosure: ByteSet {
-        var (highs, lows) = (ByteSet(), UInt64(0))
+        var highs = ByteSet()
+        var lows = UInt64(0)
         forEachMember {
             highs.insert($0 & 0xf0)
             lows |= 1 << UInt64($0 & 15)

@@ -17,7 +17,8 @@ struct MatchAlphabet: Sendable {
     /// Returns false if removing the JSON escapes of a line cannot change any of its matches,
     /// because no escape makes a candidate or touches the context of one.
     func hasEscape(near prefilter: Prefilter, in line: UnsafeRawBufferPointer) -> Bool {
-        let (backslash, quote) = (UInt8(ascii: "\\"), UInt8(ascii: "\""))
+        let backslash = UInt8(ascii: "\\")
+        let quote = UInt8(ascii: "\"")
         let endsAtQuotes = !members.contains(backslash) && !members.contains(quote)
         var next = 0
         while let offset = unsafe prefilter.first(in: line, from: next, to: line.count) {
@@ -36,7 +37,8 @@ struct MatchAlphabet: Sendable {
     /// side. Searched as a line, that range has the same non-empty matches as it has in place.
     func context(of offset: Int, in text: UnsafeRawBufferPointer, _ lines: Range<Int>) -> Range<Int>
     {
-        var (start, end) = (offset, offset + 1)
+        var start = offset
+        var end = offset + 1
         while start > lines.lowerBound, unsafe members.contains(text[start - 1]) { start -= 1 }
         while end < lines.upperBound, unsafe members.contains(text[end]) { end += 1 }
         if start > lines.lowerBound, unsafe text[start - 1] != 10 { start -= 1 }

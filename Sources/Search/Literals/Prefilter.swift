@@ -28,7 +28,8 @@ import CTeddy
     init(_ sequences: ByteSequences, for sample: ByteSample = ByteSample(), isExact: Bool = false) {
         let buckets = sequences.buckets
         length = buckets.lazy.map(\.count).max() ?? 1
-        (bytes, hasLineFeedSymbol) = (sequences.bytes, sequences.hasLineFeedSymbol)
+        bytes = sequences.bytes
+        hasLineFeedSymbol = sequences.hasLineFeedSymbol
         ignoresQuoted = !hasLineFeedSymbol && !bytes.contains(0x22) && !bytes.contains(13)
         self.isExact = isExact
         var table = Self.acceptanceTable(of: buckets) + repeatElement(0, count: length)

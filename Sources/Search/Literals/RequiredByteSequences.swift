@@ -51,11 +51,16 @@ struct RequiredByteSequences {
     }
 
     private mutating func setWhole(_ sequences: ByteSequences?) {
-        if let sequences { (whole, prefix, suffix) = (sequences, sequences, sequences) }
+        if let sequences {
+            whole = sequences
+            prefix = sequences
+            suffix = sequences
+        }
     }
 
     private mutating func concatenate(_ parts: [Self]) {
-        var (run, isWhole) = (ByteSequences.empty, true)
+        var run = ByteSequences.empty
+        var isWhole = true
         for part in parts {
             if let longer = part.whole.flatMap(run.followed) {
                 run = longer
@@ -64,9 +69,11 @@ struct RequiredByteSequences {
             run = run.followed(by: part.prefix) ?? run
             if isWhole { prefix = run }
             consider([run] + part.choices)
-            (run, isWhole) = (part.suffix, false)
+            run = part.suffix
+            isWhole = false
         }
-        (suffix, isExact) = (run, parts.allSatisfy(\.isExact))
+        suffix = run
+        isExact = parts.allSatisfy(\.isExact)
         if isWhole { setWhole(run) } else { consider([run]) }
     }
 

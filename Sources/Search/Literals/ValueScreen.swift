@@ -38,7 +38,9 @@ package enum FirstMatch: Equatable {
         keepsMatchesInQuoted =
             ignoresQuoted && !"nr".utf8.contains(where: escapes.mayMatchSpelling)
         unsafe self.prefilter = prefilter.map(Unmanaged.passUnretained)
-        (self.identity, self.minLength, self.ignoresQuoted) = (identity, minLength, ignoresQuoted)
+        self.identity = identity
+        self.minLength = minLength
+        self.ignoresQuoted = ignoresQuoted
         decidedForms =
             prefilter.map { ignoresQuoted || $0.findsAll(in: .quoted) ? .quoted : .plain }
             ?? (minLength >= Self.minSelectiveLength ? .escaped : nil)

@@ -244,7 +244,8 @@ extension LazyDFA {
     ) {
         guard texts.count >= 4, !hasGivenUp else { return }
         var lanes = DFALaneStates(texts[..<4], state: lineStart)
-        var (numbers, next) = (SIMD4(0, 1, 2, 3), 4)
+        var numbers = SIMD4(0, 1, 2, 3)
+        var next = 4
         let epoch = work.flushes
         while next <= texts.count {
             let blocked = unsafe runInterleaved(bytes, &lanes)
@@ -260,10 +261,10 @@ extension LazyDFA {
                     found(numbers[lane], .absent)
                 }
                 if next < texts.count {
-                    (lanes.index[lane], lanes.end[lane]) = (
-                        texts[next].lowerBound, texts[next].upperBound
-                    )
-                    (lanes.state[lane], numbers[lane]) = (Int(lineStart), next)
+                    lanes.index[lane] = texts[next].lowerBound
+                    lanes.end[lane] = texts[next].upperBound
+                    lanes.state[lane] = Int(lineStart)
+                    numbers[lane] = next
                 }
                 next += 1
             }
@@ -348,10 +349,16 @@ extension LazyDFA {
         _ rounds: Int, _ table: UnsafeBufferPointer<UInt32>, _ classes: UnsafeBufferPointer<UInt8>,
         _ lanes: LanePointers, _ start: SIMD4<Int>, _ special: Int
     ) -> (done: Int, states: SIMD4<Int>, ahead: SIMD4<Int>) {
-        var (first, second, third, fourth) = (start[0], start[1], start[2], start[3])
+        var first = start[0]
+        var second = start[1]
+        var third = start[2]
+        var fourth = start[3]
         var round = 0
         while round < rounds {
-            var (one, two, three, four) = (first, second, third, fourth)
+            var one = first
+            var two = second
+            var three = third
+            var four = fourth
             for offset in 4 * round..<4 * round + 4 {
                 one = unsafe Int(table[one + Int(classes[Int(lanes.first[offset])])])
                 two = unsafe Int(table[two + Int(classes[Int(lanes.second[offset])])])
@@ -361,7 +368,10 @@ extension LazyDFA {
             if min(min(one, two), min(three, four)) <= special {
                 return (round, SIMD4(first, second, third, fourth), SIMD4(one, two, three, four))
             }
-            (first, second, third, fourth) = (one, two, three, four)
+            first = one
+            second = two
+            third = three
+            fourth = four
             round += 1
         }
         return (round, SIMD4(first, second, third, fourth), SIMD4(repeating: .max))
@@ -389,7 +399,8 @@ private struct DFALaneStates {
 
     /// Gives each lane one of four texts.
     init(_ texts: ArraySlice<Range<Int>>, state first: UInt32) {
-        (index, end) = (SIMD4(texts.lazy.map(\.lowerBound)), SIMD4(texts.lazy.map(\.upperBound)))
+        index = SIMD4(texts.lazy.map(\.lowerBound))
+        end = SIMD4(texts.lazy.map(\.upperBound))
         state = SIMD4(repeating: Int(first))
     }
 

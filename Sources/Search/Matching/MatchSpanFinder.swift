@@ -28,7 +28,8 @@ struct MatchSpanFinder: Sendable {
 
     /// - Parameter fixedLength: See `RegexAST.fixedMatchLength`.
     init(_ automaton: GlushkovNFA, fixedLength: Int? = nil) {
-        (self.automaton, self.fixedLength) = (automaton, fixedLength)
+        self.automaton = automaton
+        self.fixedLength = fixedLength
         dfa = ReverseReachabilityDFA(automaton)
     }
 
@@ -40,7 +41,8 @@ struct MatchSpanFinder: Sendable {
         _ spans: inout PackedMatches, in bytes: UnsafeRawBufferPointer, _ line: Range<Int>,
         origin: Int, _ poller: inout CancellationPoller
     ) {
-        let (start, end) = (line.lowerBound, line.upperBound)
+        let start = line.lowerBound
+        let end = line.upperBound
         guard unsafe readBackwards(bytes, from: start, to: end, &poller) else { return }
         var index = start
         while index <= end,
@@ -154,7 +156,8 @@ struct MatchSpanFinder: Sendable {
         }
         let starts = automaton.startTransitions[before.rawValue]
         var target = chooseTransition(of: starts, starts.indices, at: index)
-        let (transitions, offsets) = (automaton.transitions, automaton.transitionOffsets)
+        let transitions = automaton.transitions
+        let offsets = automaton.transitionOffsets
         while target != GlushkovNFA.Transition.accept {
             guard unsafe loadNextWindow(at: index, of: bytes, &poller) else { return nil }
             repeat {

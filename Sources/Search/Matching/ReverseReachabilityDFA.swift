@@ -147,12 +147,15 @@ struct ReverseReachabilityDFA: Sendable {
         _ current: inout UInt32,
         into stateIDs: inout [UInt32]
     ) {
-        let (table, classes, stride) = (table, masks.classes.ascii, stride)
+        let table = table
+        let classes = masks.classes.ascii
+        let stride = stride
         var output = stateIDs.mutableSpan
         while index > start, case let byte = unsafe bytes[index &- 1], byte < 0x80 {
             let cell = Int(current) &* stride &+ Int(classes[Int(byte)])
             guard cell < table.count, table[cell] != Self.none else { return }
-            (index, current) = (index &- 1, table[cell])
+            index &-= 1
+            current = table[cell]
             output[index &- start] = current
         }
     }

@@ -89,7 +89,8 @@ indirect enum RegexAST: Hashable, Sendable {
     static func map<Part>(_ items: [RegexAST], text: ([UInt8]) -> Part, other: (RegexAST) -> Part)
         -> [Part]
     {
-        var (parts, run) = ([Part](), [UInt8]())
+        var parts = [Part]()
+        var run = [UInt8]()
         for item in items {
             if case .scalars(let set) = item, set.count == 1, set.ranges[0].lowerBound < 0x80 {
                 run.append(UInt8(set.ranges[0].lowerBound))

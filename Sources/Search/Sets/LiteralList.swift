@@ -48,7 +48,8 @@ final class LiteralList: Sendable {
         var text = Array(query.pattern.unicodeScalars)[...]
         var looks: (start: LookAroundSet, end: LookAroundSet) = ([], [])
         if text.starts(with: "^(?:".unicodeScalars), text.suffix(2) == [")", "$"] {
-            (text, looks) = (text.dropFirst(4).dropLast(2), (.lineStart, .lineEnd))
+            text = text.dropFirst(4).dropLast(2)
+            looks = (.lineStart, .lineEnd)
         } else if query.options.wholeWords {
             looks = query.wordAssertions
         }
@@ -70,16 +71,23 @@ final class LiteralList: Sendable {
             marks[Int(hash &>> shifts.prefix)] |= Mark.literal
             literals[hash, default: []].append(range)
         }
-        (self.scalars, self.literals, self.marks, self.looks) = (scalars, literals, marks, looks)
-        (windowMask, options) = (.max >> (64 - 8 * width), query.options)
+        self.scalars = scalars
+        self.literals = literals
+        self.marks = marks
+        self.looks = looks
+        windowMask = .max >> (64 - 8 * width)
+        options = query.options
     }
 
     private static func parse(_ text: ArraySlice<Unicode.Scalar>, _ options: GrepQuery.Options)
         -> ([UInt32], [Range<Int>])?
     {
-        var (text, scalars, ranges) = (text, [UInt32](), [Range<Int>]())
+        var text = text
+        var scalars = [UInt32]()
+        var ranges = [Range<Int>]()
         while true {
-            let (start, isGroup) = (scalars.count, text.starts(with: "(?:".unicodeScalars))
+            let start = scalars.count
+            let isGroup = text.starts(with: "(?:".unicodeScalars)
             if isGroup { text = text.dropFirst(3) }
             while var scalar = text.first, scalar != "|", scalar != ")" {
                 text = text.dropFirst()
@@ -141,7 +149,9 @@ final class LiteralList: Sendable {
     private func endOfMatch(
         in bytes: UnsafeRawBufferPointer, at start: Int, _ poller: inout CancellationPoller
     ) -> Int? {
-        var (hash, end, best) = (UInt64(1), start, (rank: Int.max, end: Int?.none))
+        var hash = UInt64(1)
+        var end = start
+        var best = (rank: Int.max, end: Int?.none)
         while poller.shouldContinue(after: 4), let scalar = unsafe take(bytes, &end) {
             let mark = marks[Self.extend(&hash, by: scalar, shifts)]
             guard mark & Mark.prefix != 0 else { break }

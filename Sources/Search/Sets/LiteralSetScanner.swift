@@ -61,7 +61,8 @@ struct LiteralSetScanner: Sendable {
 
     /// Returns the offset of the window with the lowest count, and among those the rarest bytes.
     private static func rarestWindow(of text: [UInt8], width: Int, count: (Int) -> Int) -> Int {
-        var (best, rarity) = ((offset: 0, count: Int.max, rarity: 0), 0)
+        var best = (offset: 0, count: Int.max, rarity: 0)
+        var rarity = 0
         for (index, byte) in text.enumerated() {
             let offset = index + 1 - width
             rarity += ByteFrequency.rarity(of: byte)
@@ -112,7 +113,8 @@ struct LiteralSetScanner: Sendable {
             first = unsafe UInt64(base.loadUnaligned(as: UInt16.self))
             last = unsafe UInt64(base.loadUnaligned(fromByteOffset: 1, as: UInt16.self))
         }
-        let (fold, factor): (UInt64, UInt64) = (0x2020_2020_2020_2020, 0x9e37_79b9_7f4a_7c15)
+        let fold: UInt64 = 0x2020_2020_2020_2020
+        let factor: UInt64 = 0x9e37_79b9_7f4a_7c15
         let product = ((first | fold) &* factor &+ (last | fold)).multipliedFullWidth(by: factor)
         return Int(truncatingIfNeeded: product.high ^ product.low)
     }
@@ -147,9 +149,11 @@ struct LiteralSetScanner: Sendable {
         in text: UnsafeRawBufferPointer, budget: Int, _ body: (Entry, Int) -> Bool
     ) -> Bool {
         guard !entries.isEmpty, text.count >= width else { return true }
-        var (offset, budget) = (0, budget)
+        var offset = 0
+        var budget = budget
         while case (let found, let mask)? = unsafe nextGram(in: text, from: offset) {
-            (offset, budget) = (found + stride, budget - mask.nonzeroBitCount)
+            offset = found + stride
+            budget -= mask.nonzeroBitCount
             var rest = mask
             while rest != 0 {
                 let start = found - rest.trailingZeroBitCount
@@ -159,7 +163,8 @@ struct LiteralSetScanner: Sendable {
                 var next = Int(buckets[bucket])
                 while next >= 0 {
                     let entry = entries[next]
-                    (next, budget) = (entry.next, budget - 1 - entry.range.count / 16)
+                    next = entry.next
+                    budget = budget - 1 - entry.range.count / 16
                     guard budget >= 0, body(entry, start) else { return false }
                 }
             }
@@ -172,7 +177,9 @@ struct LiteralSetScanner: Sendable {
     @inline(__always)
     private func nextGram(in text: UnsafeRawBufferPointer, from start: Int) -> (Int, UInt8)? {
         let mask: UInt32 = gramLength == 4 ? .max : 0xff_ffff
-        let (stride, last, gramLength) = (stride, text.count - 4, gramLength)
+        let stride = stride
+        let last = text.count - 4
+        let gramLength = gramLength
         return unsafe shifts.withUnsafeBufferPointer { shifts in
             let base = unsafe text.baseAddress.unsafelyUnwrapped
             var offset = start

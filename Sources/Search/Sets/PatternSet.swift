@@ -89,12 +89,14 @@ package struct PatternSet: Sendable {
             member.isInUnion = true
         }
         if query.decodesValues { decoding.insert(number) }
-        (members[number], isStale) = (member, true)
+        members[number] = member
+        isStale = true
         return number
     }
 
     package mutating func remove(_ member: Int) {
-        (members[member], isStale) = (nil, true)
+        members[member] = nil
+        isStale = true
         union.remove(member)
         decoding.remove(member)
     }
@@ -181,8 +183,12 @@ package struct PatternSet: Sendable {
     }
 
     private mutating func rebuild() {
-        (isStale, generation) = (false, generation + 1)
-        (scanned, unfiltered, unfilteredWithEscapes, unfilteredInCollections) = ([], [], [], [])
+        isStale = false
+        generation += 1
+        scanned = []
+        unfiltered = []
+        unfilteredWithEscapes = []
+        unfilteredInCollections = []
         var literals: [(bytes: [UInt8], owner: Int)] = []
         for case (let number, let member?) in members.enumerated() {
             let requirement = member.requirements.first

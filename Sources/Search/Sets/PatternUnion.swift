@@ -47,7 +47,8 @@ struct PatternUnion: Sendable {
             members.append(nil)
             patterns.append(.empty)
         }
-        (members[leaf], patterns[leaf]) = (member, pattern)
+        members[leaf] = member
+        patterns[leaf] = pattern
         for level in levels.indices {
             let index = leaf / Self.span(of: level)
             if index == levels[level].count { levels[level].append(Group()) }
@@ -58,7 +59,8 @@ struct PatternUnion: Sendable {
     /// Removes a member. The automata stay, because an additional pattern only adds candidates.
     mutating func remove(_ member: Int) {
         guard let leaf = members.firstIndex(of: member) else { return }
-        (members[leaf], patterns[leaf]) = (nil, .empty)
+        members[leaf] = nil
+        patterns[leaf] = .empty
         if members.allSatisfy({ $0 == nil }) { self = PatternUnion() }
     }
 
@@ -124,7 +126,8 @@ struct PatternUnion: Sendable {
             if levels[level][index].finder?.hasGivenUp == true { levels[level][index].finder = nil }
             return nil
         }
-        var (passed, next) = (Batch(), 0)
+        var passed = Batch()
+        var next = 0
         for (number, range) in batch.documents where next < offsets.count {
             guard offsets[next] < range.upperBound else { continue }
             while next < offsets.count, offsets[next] < range.upperBound { next += 1 }
@@ -158,7 +161,8 @@ extension LineFinder {
             return polls == 0
         }
         defer { poller.shouldStop = nil }
-        var (offsets, start): ([Int], Int) = ([], 0)
+        var offsets: [Int] = []
+        var start: Int = 0
         while start < text.count {
             start = unsafe text.withUnsafeBytes {
                 unsafe appendMatches(in: $0, from: start, to: &offsets)

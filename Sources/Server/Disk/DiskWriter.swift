@@ -455,7 +455,8 @@ extension DiskWriter {
         }
         sessionsAwaitingSync.removeAll(keepingCapacity: true)
         var jobs = Array(unwritten.values)
-        (unwritten, settings.committing) = ([:], settings.latest)
+        unwritten = [:]
+        settings.committing = settings.latest
         if wal.policy == .always, wal.hasUnsynced { jobs.append(.sync(wal.takeUnsyncedFiles())) }
         for job in jobs {
             let isQueued = commitThread.post(job)

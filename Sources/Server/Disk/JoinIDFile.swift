@@ -16,7 +16,8 @@ final class JoinIDFile: @unchecked Sendable {
         guard let directory = configuration.dataDirectory, let id = configuration.joinID else {
             return nil
         }
-        (self.directory, self.id) = (directory, Array(id.utf8))
+        self.directory = directory
+        self.id = Array(id.utf8)
         isRecorded = try DurableFile.read("\(directory)/\(Self.name)", atMost: 4096) == self.id
     }
 

@@ -60,7 +60,8 @@ final class NewFileList {
             guard dup2(file, descriptor) >= 0 else { throw DataDirectoryError.system("open", path) }
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }
-        (descriptor, isValid) = (descriptor ?? file, true)
+        descriptor = descriptor ?? file
+        isValid = true
     }
 
     /// Adds a file and overwrites the list in place, without syncing it. Returns false on failure.

@@ -47,8 +47,10 @@ package struct RecordFile: Sendable {
         guard descriptor >= 0 else { throw DataDirectoryError.system("open", path) }
         defer { close(descriptor) }
         guard let header = try Header(descriptor, path, isBackup: isBackup) else { return nil }
-        let (serial, length) = (header.serial, header.fileSize)
-        (owner, isHeaderCorrupt) = (header.owner, header.isCorrupt)
+        let serial = header.serial
+        let length = header.fileSize
+        owner = header.owner
+        isHeaderCorrupt = header.isCorrupt
         let bytes = header.capacity + MemorySegment.padding
         missingBytes = max(
             0, SegmentFileFormat.headerSize + MemorySegment.footprint(of: bytes) - length)

@@ -34,7 +34,8 @@ package struct RecordFileReport: Sendable {
     package init?(_ path: String, isBackup: Bool = false) throws(DataDirectoryError) {
         guard let file = try RecordFile(path, isBackup: isBackup) else { return nil }
         self.path = path
-        (serial, owner) = (file.records.serial, file.owner)
+        serial = file.records.serial
+        owner = file.owner
         usedBytes = SegmentFileFormat.headerSize + file.records.tail
         size = SegmentFileFormat.headerSize + file.records.segment.footprint
         tornBytes = file.records.tornBytes
@@ -66,7 +67,8 @@ package struct RecordFileReport: Sendable {
     package static func verify(_ reports: [RecordFileReport], at path: String)
         throws(DataDirectoryError)
     {
-        let (checkpoint, paths) = (try readCheckpoint(at: path), try files(at: path))
+        let checkpoint = try readCheckpoint(at: path)
+        let paths = try files(at: path)
         guard paths != [path] else { return }
         // A running node may have added a dictionary meanwhile.
         let added = Set(paths).subtracting(reports.map(\.path)).compactMap { try? Self($0) }

@@ -278,7 +278,9 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     /// Returns the descriptors that need an fsync. The caller becomes responsible for syncing them.
     func takeUnsyncedFiles() -> [Int32] {
         defer {
-            (unsynced, hasNewFiles, syncingEnd) = ([], false, writtenEnd)
+            unsynced = []
+            hasNewFiles = false
+            syncingEnd = writtenEnd
             let complete = descriptors.keys.filter { writtenEnd?.isPastFile($0) == true }
             pendingClose += complete.compactMap { descriptors.removeValue(forKey: $0) }
         }
@@ -326,7 +328,8 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         metrics.free = free
         metrics.isOutOfDescriptors = allocationFailure?.isOutOfDescriptors == true
         if !metrics.isOutOfDescriptors { metrics.fullReason = allocationFailure?.description }
-        (metrics.written, metrics.syncs) = (bytesWritten, syncs)
+        metrics.written = bytesWritten
+        metrics.syncs = syncs
         metrics.largestFile = sizes.values.max() ?? 0
         return metrics
     }

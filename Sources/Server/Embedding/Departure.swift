@@ -29,7 +29,10 @@ struct Departure {
     private var refusal: GrepvineError?
 
     mutating func add(_ request: Request) {
-        if requests.isEmpty { (hasBegun, refusal) = (false, nil) }
+        if requests.isEmpty {
+            hasBegun = false
+            refusal = nil
+        }
         requests.append(request)
     }
 
@@ -64,7 +67,9 @@ struct Departure {
         let failure = failure?.following(refusal)
         // Each attempt computes a plan, which would slow down a council that is about to decide.
         let delay = failure == nil ? Self.retryInterval * 10 : Self.retryInterval
-        (isAwaitingReply, nextProposal, refusal) = (false, now + delay, failure)
+        isAwaitingReply = false
+        nextProposal = now + delay
+        refusal = failure
         guard let failure, !isClusterChanging,
             ![.conflict, .timedOut, .unavailable].contains(failure.code)
         else { return .wait }

@@ -15,8 +15,10 @@ public struct GrepvineOperationMetrics: Hashable, Sendable {
     private let histogram: LatencyHistogram
 
     init(_ series: OperationMetrics.Series) {
-        (frontend, operation) = (series.frontend.label, series.operation)
-        (count, histogram) = (Int(clamping: series.count), series.latency)
+        frontend = series.frontend.label
+        operation = series.operation
+        count = Int(clamping: series.count)
+        histogram = series.latency
     }
 
     /// The mean latency; nil if no request was timed.

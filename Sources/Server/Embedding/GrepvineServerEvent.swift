@@ -27,7 +27,9 @@ import GrepvineTransport
         public let liveness: String
 
         fileprivate init(_ status: MemberStatus) {
-            (name, address, zone) = (status.name, status.address, status.zone)
+            name = status.name
+            address = status.address
+            zone = status.zone
             liveness = status.liveness.rawValue
         }
     }
@@ -69,7 +71,8 @@ public struct GrepvineServerEvents: AsyncSequence, Sendable {
                 let status = await statuses.next(isolation: #isolation)
                 try Task.checkCancellation()
                 guard let status else { return nil }
-                (pending, seen) = (status.events(since: seen)[...], status)
+                pending = status.events(since: seen)[...]
+                seen = status
             }
             return pending.popFirst()
         }

@@ -43,9 +43,12 @@ public struct GrepvineServerMetrics: Hashable, Sendable {
     public let replicaLag: [String: Duration]
 
     init(_ node: Node) {
-        let (health, metrics) = (node.health, node.metrics)
+        let health = node.health
+        let metrics = node.metrics
         let evicted = node.store.statistics.evictions
-        (keys, memoryUsed, memoryLimit) = (health.keys, health.memory, health.memoryLimit)
+        keys = health.keys
+        memoryUsed = health.memory
+        memoryLimit = health.memoryLimit
         requests = Int(clamping: metrics.requests)
         hits = Int(clamping: metrics.reads.hits)
         misses = Int(clamping: metrics.reads.misses)
@@ -83,7 +86,8 @@ extension GrepvineServer {
 
     func exportMetrics() {
         guard metricsExporter != nil else { return }
-        let (metrics, isReady) = (GrepvineServerMetrics(node), isReady && stopDeadline == nil)
+        let metrics = GrepvineServerMetrics(node)
+        let isReady = isReady && stopDeadline == nil
         metricsExporter?.export(metrics, isReady: isReady)
     }
 }

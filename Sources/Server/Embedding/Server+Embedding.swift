@@ -324,7 +324,8 @@ extension GrepvineServer {
     package func clientConfiguration(seeds: [GrepvineAddress]) -> GrepvineClientConfiguration {
         var settings = GrepvineClientConfiguration(
             seeds: seeds, cluster: configuration.node.cluster)
-        (settings.name, settings.hooks) = (configuration.node.name, configuration.hooks)
+        settings.name = configuration.node.name
+        settings.hooks = configuration.hooks
         return settings
     }
 
@@ -421,7 +422,8 @@ private struct InProcessAccess: InProcessNode {
     private let addresses: [GrepvineAddress]
 
     init(_ server: GrepvineServer) {
-        let (address, node) = (server.address, server.configuration.node)
+        let address = server.address
+        let node = server.configuration.node
         self.server = server
         addresses = [
             address,

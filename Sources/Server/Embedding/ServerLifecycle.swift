@@ -42,7 +42,10 @@ final class ServerLifecycle: @unchecked Sendable {
     /// Publishes the last status and ends the observations.
     func end(with last: ServerStatus, hasLeft: Bool) {
         let receivers = lock.withLock {
-            (isStopped, isOutside, reason, status) = (true, hasLeft, last.notReadyReason, last)
+            isStopped = true
+            isOutside = hasLeft
+            reason = last.notReadyReason
+            status = last
             return Array(observers.values)
         }
         for receiver in receivers {

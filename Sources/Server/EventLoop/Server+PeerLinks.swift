@@ -33,7 +33,8 @@ final class PeerLink {
     static let tcpUserTimeout = Duration.seconds(4)
 
     init(address: GrepvineAddress, deadline: Instant) {
-        (self.address, self.deadline) = (address, deadline)
+        self.address = address
+        self.deadline = deadline
     }
 
     /// Returns the first of the peer's addresses that this round of attempts has not tried.

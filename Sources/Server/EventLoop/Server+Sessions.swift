@@ -67,7 +67,8 @@ extension GrepvineServer {
     }
 
     func makeSession(_ connection: Connection, acceptedBy listener: Listener) -> ServerSession {
-        let (id, address) = (nextSessionID(), connection.peer.description)
+        let id = nextSessionID()
+        let address = connection.peer.description
         if listener === listeners.rpc {
             return ServerSession(connection, id: id, rpc: RPCSession(id: id, address: address))
         }

@@ -74,7 +74,9 @@ final class ServerSession {
         _ connection: Connection, id: UInt64, resp: RedisConnection? = nil, rpc: RPCSession? = nil,
         http: HTTPSession? = nil, link: OutboundPeerSession? = nil, acceptTime: Instant? = nil
     ) {
-        (self.id, self.connection, self.acceptTime) = (id, connection, acceptTime)
+        self.id = id
+        self.connection = connection
+        self.acceptTime = acceptTime
         self.resp = resp
         self.rpc = rpc
         self.http = http
@@ -125,7 +127,8 @@ final class ServerSession {
     ///
     /// - Parameter durableEnd: The offset in the output after which replies wait for an fsync.
     func recordAnsweredRequests(in metrics: inout OperationMetrics, durableEnd: UInt64 = .max) {
-        let (now, end) = (SystemClock.instant(), durableEnd == .max ? 0 : connection.outputEnd)
+        let now = SystemClock.instant()
+        let end = durableEnd == .max ? 0 : connection.outputEnd
         resp?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
         rpc?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
         http?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
@@ -184,7 +187,8 @@ final class ServerSession {
         rpc?.deliver(response, number, node: node, output: &connection.output)
         if http != nil {
             http!.deliver(response, number, node: node, output: &connection.output)
-            (isClosing, isPaused) = (isClosing || http!.isClosing, true)
+            isClosing = isClosing || http!.isClosing
+            isPaused = true
         }
     }
 
@@ -235,7 +239,8 @@ final class ServerSession {
     func timeOutRequest(node: Node) -> Bool {
         guard http != nil, admissionDeadline == nil else { return false }
         http!.timeOut(node: node, output: &connection.output)
-        (isClosing, partialInput) = (true, nil)
+        isClosing = true
+        partialInput = nil
         return true
     }
 

@@ -56,7 +56,10 @@ final class SearchPool: SearchWorkers, @unchecked Sendable {
         }
         withoutActuallyEscaping(body) { body in
             self.body = body
-            lock.withLock { (unclaimed, unfinished) = (0..<jobs, jobs) }
+            lock.withLock {
+                unclaimed = 0..<jobs
+                unfinished = jobs
+            }
             for _ in 0..<max(0, min(threads.count + 1, jobs) - 1) { sem_post(hasJobs) }
             runJobs(as: 0)
             var entry = pollfd(fd: hasFinished.descriptor, events: Int16(POLLIN), revents: 0)

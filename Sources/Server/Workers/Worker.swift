@@ -23,7 +23,8 @@ final class Worker<Job: Sendable, Report: Sendable>: @unchecked Sendable {
     {
         jobs = Mailbox(capacity: capacity, wakeup: try Wakeup())
         reports = Mailbox(capacity: .max, wakeup: wakeup)
-        (self.name, self.body) = (name, body)
+        self.name = name
+        self.body = body
     }
 
     /// Starts the thread now instead of with the first job.

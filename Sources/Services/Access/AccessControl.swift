@@ -164,7 +164,8 @@ extension AccessControl {
             if let entry, entry.account.secretDigest == digest {
                 return accept(&caller, as: entry, context)
             }
-            (name, entry) = ("", nil)
+            name = ""
+            entry = nil
         } else if let entry, entry.account.acceptsAnyPassword,
             !context.configuration.requiresAuthentication
         {
@@ -348,7 +349,8 @@ extension AccessControl {
                 throw .notApplied(.badRequest, "The 'default' user cannot be removed")
             }
             let known = Set(names).filter { table.entries[$0] != nil }.sorted()
-            (pending.change.action, pending.report.changedCount) = (.delete(names), known.count)
+            pending.change.action = .delete(names)
+            pending.report.changedCount = known.count
             action = "delete users: " + known.joined(separator: " ")
         case .createToken(let rules, let lifetime, let comment):
             let token = try draftToken(
@@ -414,7 +416,8 @@ extension AccessControl {
                 drafts.append(.ready(.rule(rule)))
                 continue
             }
-            let (text, adds) = (Array(rule.utf8.dropFirst()), ">#".utf8.contains(sign))
+            let text = Array(rule.utf8.dropFirst())
+            let adds = ">#".utf8.contains(sign)
             let digest =
                 "<>".utf8.contains(sign)
                 ? SHA256.digest(of: text)
@@ -456,7 +459,8 @@ extension AccessControl {
                 throw GrepvineError(error)
             }
         }
-        (token.expiry, token.comment) = (lifetime.map { time + $0 }, comment)
+        token.expiry = lifetime.map { time + $0 }
+        token.comment = comment
         return token
     }
 

@@ -36,7 +36,9 @@ package struct AccessLog {
         }
         if let index {
             var entry = entries.remove(at: index)
-            (entry.count, entry.updated, entry.address) = (entry.count + 1, time, address)
+            entry.count += 1
+            entry.updated = time
+            entry.address = address
             return entries.insert(entry, at: 0)
         }
         let entry = Entry(

@@ -42,10 +42,11 @@ package struct AccountChangeQueue {
                 let secret = Array(result.randomBytes.suffix(32)).hexadecimal
                 report.token = Credentials.tokenPrefix + id + "_" + secret
                 var token = Account(name: Account.tokenPrefix + id)
-                (token.isEnabled, token.selectors, token.limits) = (
-                    true, draft.selectors, draft.limits
-                )
-                (token.expiry, token.comment) = (draft.expiry, draft.comment)
+                token.isEnabled = true
+                token.selectors = draft.selectors
+                token.limits = draft.limits
+                token.expiry = draft.expiry
+                token.comment = draft.comment
                 token.secretDigest = SHA256.digest(of: Array(report.token.utf8))
                 report.tokens = [AccessReport.Entry(token)]
                 change.action = .addToken(token)

@@ -11,7 +11,8 @@ package struct AccountTable {
         let encoded: String?
 
         init(_ account: Account, encoded: String? = nil, now: Instant = .start) {
-            (self.account, self.encoded) = (account, encoded)
+            self.account = account
+            self.encoded = encoded
             permissions = Permissions(account.selectors)
             budget = account.limits.requestsPerSecond.map { RequestBudget(rate: $0, now: now) }
         }
@@ -19,7 +20,8 @@ package struct AccountTable {
         /// Returns the entry for the certificate of the administrator or of a node.
         static func builtIn(_ name: String) -> Entry {
             var account = Account(name: name)
-            (account.isEnabled, account.selectors) = (true, [.unrestricted])
+            account.isEnabled = true
+            account.selectors = [.unrestricted]
             return Entry(account)
         }
     }

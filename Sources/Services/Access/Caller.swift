@@ -33,14 +33,18 @@ package struct Caller {
 
     /// Creates a caller that has not authenticated.
     package init(origin: ConnectionOrigin, session: UInt64) {
-        (self.origin, self.session) = (origin, session)
+        self.origin = origin
+        self.session = session
     }
 
     package var isAuthenticated: Bool { proof != .none }
 
     mutating func assume(_ entry: AccountTable.Entry, by proof: Proof) {
-        (name, permissions, limits) = (entry.account.name, entry.permissions, entry.account.limits)
-        (self.proof, budget) = (proof, entry.budget)
+        name = entry.account.name
+        permissions = entry.permissions
+        limits = entry.account.limits
+        self.proof = proof
+        budget = entry.budget
         fastPath = budget == nil ? permissions : .none
         isUnrestricted = permissions.isUnrestricted && limits == AccountLimits()
     }

@@ -65,7 +65,8 @@ struct LoginQueue {
             guard let until = penalties[source]?.until, context.now.instant < until else {
                 return .accepted
             }
-            (attempt.match, attempt.due) = (match, until)
+            attempt.match = match
+            attempt.due = until
         } else if source.user.isEmpty {
             attempt.due = penalize(source, now: context.now.instant)
         } else {
@@ -87,7 +88,8 @@ struct LoginQueue {
         let source = attempts[index].source
         let match = table.entries[source.user]?.account.passwords.first(
             where: result.hashes.contains)
-        (attempts[index].task, attempts[index].match) = (nil, match)
+        attempts[index].task = nil
+        attempts[index].match = match
         if let match { verified[match] = attempts[index].digest }
         attempts[index].due =
             match == nil ? penalize(source, now: now) : penalties[source]?.until ?? now

@@ -72,7 +72,8 @@ package struct IngestQueue {
         size: Int, count: Int, reserved: Int, isStream: Bool, _ context: NodeContext,
         _ replica: LocalReplica
     ) throws(GrepvineError) -> Bool {
-        let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
+        let now = context.now.instant
+        let capacity = replica.store.maxUsedBytes ?? Int.max
         let hasRefused = lastRefusal.map { now - $0 < .seconds(300) } ?? false
         var free = replica.freeSpace.memory
         // A store that spills reports its whole capacity as free.

@@ -29,8 +29,11 @@ package struct RunningIngest {
     private var scanner: IngestScanner
 
     init(id: UInt64, _ batch: IngestBatch, _ request: RequestID, now: Instant, timeout: Duration) {
-        (self.id, self.batch, self.request) = (id, batch, request)
-        (startedAt, deadline) = (now, now + timeout)
+        self.id = id
+        self.batch = batch
+        self.request = request
+        startedAt = now
+        deadline = now + timeout
         scanner = IngestScanner(batch)
     }
 
@@ -85,7 +88,8 @@ package struct RunningIngest {
     private mutating func parse(_ entry: DocumentBuffer.Entry) throws(IngestError) -> DocumentWrite
     {
         let writeID = RequestID(.ingest, number: id << Self.indexBits | UInt64(next))
-        let (bytes, level) = (batch.documents.bytes, batch.consistency)
+        let bytes = batch.documents.bytes
+        let level = batch.consistency
         guard batch.acceptsRecords,
             bytes[entry.range].withUnsafeBytes({ ExportRecord.isRecord($0) })
         else {
@@ -140,7 +144,8 @@ package struct RunningIngest {
         write.expiry = plan.expiration.expiry(at: context.now.wall)
         do {
             guard let normalized = try plan.check(write.bytes, in: write.range) else { return }
-            (write.bytes, write.range) = (normalized, nil)
+            write.bytes = normalized
+            write.range = nil
         } catch {
             guard rule.schema == nil else {
                 throw IngestError(line: line, code: error.code, reason: error.reason)

@@ -15,7 +15,8 @@ struct JobCaller {
             }
         var owner = JobOwner(name: caller.name, generation: generation)
         owner.epoch = epoch
-        (self.owner, permissions) = (owner, caller.permissions)
+        self.owner = owner
+        permissions = caller.permissions
     }
 
     var isAdministrator: Bool { permissions.denial(of: Operation(.allJobs)) == nil }

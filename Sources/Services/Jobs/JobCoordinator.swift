@@ -498,7 +498,8 @@ extension JobCoordinator {
         for (index, id) in ids.enumerated() {
             readRecord(Job.recordName(id), context) {
                 (result: Result<Job?, GrepvineError>, jobs) in
-                (results[index], remaining) = (result, remaining - 1)
+                results[index] = result
+                remaining -= 1
                 guard remaining == 0 else { return }
                 for case .failure(let failure) in results {
                     return finish(.failure(failure), &jobs)
@@ -523,7 +524,8 @@ extension JobCoordinator {
                 else { return job }
                 var job = job
                 // An earlier try of the same request may have written the record.
-                (full.cutoff, full.expectedCount) = (work.cutoff, work.expectedCount)
+                full.cutoff = work.cutoff
+                full.expectedCount = work.expectedCount
                 job.specification = .grep(full)
                 return job
             }, then: finish)
@@ -628,7 +630,8 @@ extension JobCoordinator {
             nextPoll = context.now.instant + .milliseconds(20)
             return
         }
-        (isPolling, nextPoll) = (true, .distantFuture)
+        isPolling = true
+        nextPoll = .distantFuture
         readRecord(JobIndex.recordName, context) {
             (result: Result<JobIndex?, GrepvineError>, jobs) in
             guard case .success(let index) = result else {
@@ -710,9 +713,9 @@ extension JobCoordinator {
     private static let jobWindow = (idle: 512, yielding: 64)
 
     private mutating func claimPart(of id: String, _ context: NodeContext) {
-        let (worker, token, start) = (
-            context.name(of: context.id), context.nextID(), context.now.instant
-        )
+        let worker = context.name(of: context.id)
+        let token = context.nextID()
+        let start = context.now.instant
         isClaiming = true
         changeJob(id, for: nil, context) { job, now in
             job.claim(by: worker, token: token, now: now)
@@ -843,10 +846,12 @@ extension JobCoordinator {
     private mutating func report(
         _ transition: Job.Transition, of attempt: inout PartAttempt, _ context: NodeContext
     ) {
-        let (lease, start) = (attempt.lease, context.now.instant)
+        let lease = attempt.lease
+        let start = context.now.instant
         let holders = hasWitnesses && transition != .complete ? silentOwners(attempt, context) : []
         let progress = attempt.takeProgress(for: transition, absentHolders: holders)
-        (attempt.isReporting, attempt.nextReport) = (true, start + PartAttempt.reportInterval)
+        attempt.isReporting = true
+        attempt.nextReport = start + PartAttempt.reportInterval
         if transition != .checkpoint { attempt.end(with: transition) }
         changeJob(lease.job, for: nil, context) { job, now in
             job.record(progress, transition, under: lease, now: now) ? lease : nil
@@ -918,7 +923,8 @@ extension JobCoordinator {
         let unreached = nodes.indices.filter { isOverdue && !context.isReachable(nodes[$0]) }
             .map { (part: $0, name: context.name(of: nodes[$0])) }
         let own = compaction == nil && !isClaiming ? nodes.firstIndex(of: context.id) : nil
-        let (worker, token) = (context.name(of: context.id), context.nextID())
+        let worker = context.name(of: context.id)
+        let token = context.nextID()
         func change(_ job: inout Job, _ now: GrepvineTime) -> JobLease? {
             for (part, name) in unreached { job.giveUp(part, of: name, token: token, now: now) }
             // All workers renew their leases in one record, so their number is limited.
@@ -953,7 +959,8 @@ extension JobCoordinator {
         attempt.work.step(&antiEntropy, handoff, context, replica)
         guard attempt.nextReport <= context.now.instant else { return }
         attempt.nextReport = .distantFuture
-        let (lease, isFinished) = (attempt.lease, attempt.work.isFinished)
+        let lease = attempt.lease
+        let isFinished = attempt.work.isFinished
         let errors = isFinished ? attempt.work.errors : []
         let counts = JobCounts(
             skipped: replica.store.statistics.tombstones, rejected: errors.isEmpty ? 0 : 1)

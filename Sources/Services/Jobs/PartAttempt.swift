@@ -44,10 +44,15 @@ struct PartAttempt {
     init?(_ lease: JobLease, of job: Job, now: Instant) {
         guard case .grep(let work) = job.specification, !work.isRedacted else { return nil }
         let part = job.parts[lease.part]
-        (self.lease, self.work, owner, range) = (lease, work, job.owner, part.range)
+        self.lease = lease
+        self.work = work
+        owner = job.owner
+        range = part.range
         // Rejected and unreadable documents stay in place, and this attempt finds them again.
         counts = JobCounts(applied: part.counts.applied, skipped: part.counts.skipped)
-        (renewedAt, nextReport, nextStep) = (now, now + Self.reportInterval, now)
+        renewedAt = now
+        nextReport = now + Self.reportInterval
+        nextStep = now
     }
 
     var partitions: [Partition] { range.map { Partition(number: UInt16($0)) } }

@@ -17,7 +17,8 @@ package struct RewriteTable {
         package var original: GrepvineVersion
 
         package init(version: GrepvineVersion, original: GrepvineVersion) {
-            (self.version, self.original) = (version, original)
+            self.version = version
+            self.original = original
         }
     }
 

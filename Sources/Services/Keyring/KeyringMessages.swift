@@ -26,7 +26,8 @@ extension KeyringMetadata: WireValue {
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        let (number, keys) = try (body.read(UInt64.self), body.read([KeyID].self))
+        let number = try body.read(UInt64.self)
+        let keys = try body.read([KeyID].self)
         return try body.read(KeyID.self) { Self(number: number, keys: keys, primary: $0) }
     }
 }

@@ -109,7 +109,10 @@ struct KeyEventQueue {
 
     /// Returns whether a notification was lost since the last call.
     mutating func takeLoss() -> Bool {
-        defer { (hasLoss, own.overflowedAt) = (false, nil) }
+        defer {
+            hasLoss = false
+            own.overflowedAt = nil
+        }
         return hasLoss || own.overflowedAt != nil
     }
 }

@@ -123,7 +123,8 @@ struct MessageStreams {
     private mutating func answerPoll(of number: UInt32, _ context: NodeContext) {
         guard var stream = streams.removeValue(forKey: number) else { return }
         if let request = stream.poll.take()?.request {
-            var (replies, size): ([CommandReply], Int) = ([], 0)
+            var replies: [CommandReply] = []
+            var size: Int = 0
             while let message = stream.messages.first,
                 size == 0 || size + message.footprint <= Self.maxReplyBytes
             {

@@ -84,7 +84,8 @@ package struct PubSub {
             send(message, context)
             if !backlog.isEmpty, mustYield(context) { return context.postpone(.publicationsDue) }
         }
-        (backlog, backlogBytes) = ([], 0)
+        backlog = []
+        backlogBytes = 0
     }
 
     /// Delays messages for up to two seconds, until the node has connected to the running members.
@@ -105,7 +106,9 @@ package struct PubSub {
     }
 
     private mutating func send(_ message: Publication, _ context: NodeContext) {
-        let (channel, payload, request) = (message.channel, message.payload, message.request)
+        let channel = message.channel
+        let payload = message.payload
+        let request = message.request
         let count = deliverLocally(payload, on: channel, context)
         if message.isLocal { return }
         let requestID = context.nextID()
@@ -435,7 +438,8 @@ extension PubSub {
     /// Returns the stored key that a keyspace notification names in its channel or its payload; nil
     /// for any other message.
     package static func notifiedKey(channel: [UInt8], payload: [UInt8]?) -> [UInt8]? {
-        let (keyspace, keyevent) = ("__keyspace@".utf8, "__keyevent@".utf8)
+        let keyspace = "__keyspace@".utf8
+        let keyevent = "__keyevent@".utf8
         guard channel.starts(with: keyspace) || channel.starts(with: keyevent) else { return nil }
         let digits = channel.dropFirst(keyspace.count).prefix { (48...57).contains($0) }
         let rest = channel[digits.endIndex...]

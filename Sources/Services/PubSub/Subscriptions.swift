@@ -94,7 +94,10 @@ package struct Subscriptions {
             keyspaceCount -= 1
             writeEventCount -= Self.needsWriteEvents(name) ? 1 : 0
         }
-        if count(of: client) == 0 { (clients[client], nameBytes[client]) = (nil, nil) }
+        if count(of: client) == 0 {
+            clients[client] = nil
+            nameBytes[client] = nil
+        }
         switch kind {
         case .channel: Self.remove(client, from: &channels, name)
         case .shard: Self.remove(client, from: &channels, ShardChannel.prefix + name)

@@ -11,7 +11,8 @@ struct AutoRemovalTimer {
     /// paused.
     mutating func update(isRemovalPossible: Bool, at now: Instant, maxInterval: Duration) {
         if now - updatedAt > maxInterval { since = nil }
-        (since, updatedAt) = (isRemovalPossible ? since ?? now : nil, now)
+        since = isRemovalPossible ? since ?? now : nil
+        updatedAt = now
     }
 
     func hasRun(for duration: Duration) -> Bool {

@@ -192,7 +192,8 @@ extension ClusterView {
             for owner in next.targetOwners(of: partition) { gains[owner, default: 0] += 1 }
             for owner in topology.owners(of: partition) { gains[owner, default: 0] -= 1 }
         }
-        let (stored, saved) = (perPartition(\.dataBytes), perPartition(\.savedBytes))
+        let stored = perPartition(\.dataBytes)
+        let saved = perPartition(\.savedBytes)
         let unevictable = perPartition { $0.dataBytes - $0.evictableBytes }
         let unevictableSaved = Int(Double(saved) * Double(unevictable) / Double(max(1, stored)))
         return next.members.compactMap { member in
@@ -285,7 +286,8 @@ extension ClusterView {
                     + " add nodes first")
         }
         var draft = TopologyDraft(topology)
-        (draft.replicas, draft.settings) = (replicas, nextSettings)
+        draft.replicas = replicas
+        draft.settings = nextSettings
         return try planned(draft)
     }
 

@@ -70,7 +70,8 @@ extension ClusterView {
     /// The members that hold up moves of the current plan, because they are not up or are full.
     var blockers: [(id: NodeID, isOutOfSpace: Bool)] {
         guard topology.plan != nil else { return [] }
-        var (needed, receivers) = (Set<NodeID>(), Set<NodeID>())
+        var needed = Set<NodeID>()
+        var receivers = Set<NodeID>()
         for partition in Partition.all {
             guard let move = topology.move(of: partition) ?? topology.nextMove(of: partition)
             else { continue }

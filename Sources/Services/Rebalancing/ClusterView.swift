@@ -36,7 +36,8 @@ package struct ClusterView {
     init(_ topology: Topology) { self.topology = topology }
 
     init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: NodeContext) {
-        (self.topology, self.reports) = (topology, reports)
+        self.topology = topology
+        self.reports = reports
         plantedBugs = context.configuration.plantedBugs
         isDisposable = context.areMembersDisposable
         mayBeDiskless = !context.knowsMemberWithDisk
@@ -114,7 +115,8 @@ package struct ClusterView {
 
     /// Returns the average of a reported size for one replica of a partition.
     func perPartition(_ size: (RebalanceReport) -> Int) -> Int {
-        var (bytes, partitions) = (0, 0)
+        var bytes = 0
+        var partitions = 0
         for member in topology.members {
             guard let report = reports[member.id] else { continue }
             bytes += size(report)

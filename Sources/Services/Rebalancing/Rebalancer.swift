@@ -91,7 +91,8 @@ package struct Rebalancer {
 
     /// Whether this node has left the cluster and has served its clients for long enough.
     package func mayShutDown(hasGreps: Bool, _ context: NodeContext) -> Bool {
-        let (now, grepTimeout) = (context.now.instant, context.timeouts.grep)
+        let now = context.now.instant
+        let grepTimeout = context.timeouts.grep
         guard let leftAt, leftAt + Self.lingerTime <= now else { return false }
         // A grep stream cannot continue on another node.
         return !hasGreps || leftAt + grepTimeout <= now
@@ -122,7 +123,8 @@ package struct Rebalancer {
             isNear(unchanged.savedBytes, report.savedBytes),
             isNear(unchanged.evictableBytes, report.evictableBytes)
         {
-            (unchanged.dataBytes, unchanged.savedBytes) = (report.dataBytes, report.savedBytes)
+            unchanged.dataBytes = report.dataBytes
+            unchanged.savedBytes = report.savedBytes
             unchanged.evictableBytes = report.evictableBytes
         }
         if let old = unchanged.capacityBytes, let new = report.capacityBytes, isNear(old, new) {
@@ -292,7 +294,8 @@ package struct Rebalancer {
     private mutating func automaticTopology(_ view: ClusterView, _ context: NodeContext)
         -> Topology?
     {
-        let (now, settings) = (context.now.instant, context.configuration.rebalance)
+        let now = context.now.instant
+        let settings = context.configuration.rebalance
         if view.candidates.map(\.id) != candidates.ids {
             candidates = (view.candidates.map(\.id), now)
         }
@@ -342,7 +345,8 @@ package struct Rebalancer {
     private mutating func nextTopology(ofPlanIn view: ClusterView, _ context: NodeContext)
         -> Topology?
     {
-        let (topology, now) = (view.topology, context.now.instant)
+        let topology = view.topology
+        let now = context.now.instant
         let age = now - (adoptions.last?.at ?? now)
         guard topology.plan != nil else { return nil }
         guard topology.remainingMoves > 0 else {

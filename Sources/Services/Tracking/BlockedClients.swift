@@ -245,7 +245,8 @@ package struct BlockedClients {
         for wakeUp in tracker.takeWakeUps() { handle(wakeUp, context) }
         if nextDue <= now {
             let due = dueKeys.sorted()
-            (dueKeys, nextDue) = ([], .distantFuture)
+            dueKeys = []
+            nextDue = .distantFuture
             for key in due {
                 for index in keys[key]?.lines.indices ?? 0..<0 {
                     advance(lineAt: index, of: key, context)

@@ -20,7 +20,8 @@ struct ChangeReports {
 
     private var counts: [Change: Int] = [:]
     private var olderCounts: [Change: Int] = [:]
-    private var (bytes, age) = (0, 0)
+    private var bytes = 0
+    private var age = 0
     /// The changes that lack a quorum, since the last call of `takeOverdue` and from before it.
     private var waiting: Set<Change> = []
     private var olderWaiting: Set<Change> = []
@@ -42,7 +43,8 @@ struct ChangeReports {
             return false
         }
         // When a move ends, `needed` falls, and the count of a waiting change can skip it.
-        let (recent, older) = (waiting.remove(change), olderWaiting.remove(change))
+        let recent = waiting.remove(change)
+        let older = olderWaiting.remove(change)
         return count == needed || recent != nil || older != nil
     }
 
@@ -51,15 +53,26 @@ struct ChangeReports {
     mutating func takeOverdue() -> [(key: GrepvineKey, version: GrepvineVersion)] {
         age += 1
         if age >= Self.maxAge { forgetOlderCounts() }
-        defer { (olderWaiting, waiting) = (waiting, []) }
+        defer {
+            olderWaiting = waiting
+            waiting = []
+        }
         return olderWaiting.map { (key: $0.key, version: $0.version) }
             .sorted { ($0.version, $0.key) < ($1.version, $1.key) }
     }
 
     /// Discards the counts, because the owners may have changed.
-    mutating func forgetCounts() { (olderCounts, counts, bytes, age) = ([:], [:], 0, 0) }
+    mutating func forgetCounts() {
+        olderCounts = [:]
+        counts = [:]
+        bytes = 0
+        age = 0
+    }
 
     private mutating func forgetOlderCounts() {
-        (olderCounts, counts, bytes, age) = (counts, [:], 0, 0)
+        olderCounts = counts
+        counts = [:]
+        bytes = 0
+        age = 0
     }
 }

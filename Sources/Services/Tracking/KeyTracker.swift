@@ -242,7 +242,8 @@ extension KeyTracker {
         _ read: VersionedKey, for session: UInt64, readAt start: Instant,
         expiry: GrepvineTime?, _ context: NodeContext
     ) -> Bool {
-        let (key, partition) = (read.key, Partition(of: read.key))
+        let key = read.key
+        let partition = Partition(of: read.key)
         guard clients[session] != nil, OwnerStreams.canConfirm(partition, context) else {
             return false
         }
@@ -456,7 +457,8 @@ extension KeyTracker {
         for session in ready.sorted() where clients[session]?.hasPending == true {
             deliver(to: session, context)
         }
-        (ready, hasOutput) = ([], false)
+        ready = []
+        hasOutput = false
     }
 
     private mutating func expireKeys(at now: GrepvineTime) {
@@ -491,7 +493,8 @@ extension KeyTracker {
             if let time = confirmedAt?(partition) { currentAt[index] = max(currentAt[index], time) }
             if currentAt[index] < limit {
                 for key in table.keys(in: partition) { invalidate(key, cause: .zero) }
-                (currentAt[index], hasUnconfirmed) = (now, true)
+                currentAt[index] = now
+                hasUnconfirmed = true
             }
             if !table.isEmpty(partition) { allCurrentAt = min(allCurrentAt, currentAt[index]) }
         }
@@ -585,7 +588,8 @@ extension KeyTracker {
     package mutating func finish(
         _ transaction: TrackedTransaction, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let (session, now) = (transaction.session, context.now.instant)
+        let session = transaction.session
+        let now = context.now.instant
         guard let options = clients[session]?.options else { return }
         let isCached = !transaction.reads.isEmpty
         for record in transaction.writes {

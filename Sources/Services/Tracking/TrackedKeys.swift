@@ -12,7 +12,8 @@ package struct TrackedKeys<Value> {
     /// An element of the circular list of keys in the order of their insertion.
     private struct Link {
         var key: GrepvineKey?
-        var (older, newer) = (0, 0)
+        var older = 0
+        var newer = 0
     }
 
     /// One dictionary for each partition, so that none of them takes long to grow.
@@ -45,10 +46,14 @@ package struct TrackedKeys<Value> {
     /// Adds a key, which must be absent.
     mutating func insert(_ value: Value, for key: GrepvineKey) {
         lastSerial += 1
-        let (link, newest) = (freeLinks.popLast() ?? links.count, links[0].older)
+        let link = freeLinks.popLast() ?? links.count
+        let newest = links[0].older
         if link == links.count { links.append(Link()) }
-        (links[link].key, links[link].older, links[link].newer) = (key, newest, 0)
-        (links[newest].newer, links[0].older) = (link, link)
+        links[link].key = key
+        links[link].older = newest
+        links[link].newer = 0
+        links[newest].newer = link
+        links[0].older = link
         let old = partitions[Self.index(of: key)].updateValue(
             Slot(value: value, serial: lastSerial, link: link), forKey: key)
         precondition(old == nil, "\(key) is tracked already")
@@ -63,8 +68,11 @@ package struct TrackedKeys<Value> {
         if partitions[partition].isEmpty { partitions[partition] = [:] }
         count -= 1
         bytes -= Self.size(of: key)
-        let (older, newer) = (links[slot.link].older, links[slot.link].newer)
-        (links[older].newer, links[newer].older, links[slot.link].key) = (newer, older, nil)
+        let older = links[slot.link].older
+        let newer = links[slot.link].newer
+        links[older].newer = newer
+        links[newer].older = older
+        links[slot.link].key = nil
         freeLinks.append(slot.link)
         return slot.value
     }

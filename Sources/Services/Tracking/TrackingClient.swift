@@ -76,11 +76,19 @@ package struct TrackingClient {
         if pendingBytes > Self.maxPendingBytes { invalidateAll() }
     }
 
-    mutating func invalidateAll() { (dropsAll, pending, pendingBytes) = (true, [], 0) }
+    mutating func invalidateAll() {
+        dropsAll = true
+        pending = []
+        pendingBytes = 0
+    }
 
     /// Returns the queued keys in ascending order, or nil for all keys.
     mutating func takePending() -> [GrepvineKey]? {
-        defer { (dropsAll, pending, pendingBytes) = (false, [], 0) }
+        defer {
+            dropsAll = false
+            pending = []
+            pendingBytes = 0
+        }
         return dropsAll ? nil : pending.sorted()
     }
 

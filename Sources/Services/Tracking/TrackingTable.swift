@@ -53,7 +53,8 @@ package struct TrackingTable: ~Copyable {
         _ message: TrackMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let (node, now) = (envelope.sender, context.now.instant)
+        let node = envelope.sender
+        let now = context.now.instant
         if message.sequence == 1, streams[node]?.next.stream != message.stream {
             streams[node] = Stream(lastHeard: now, next: InvalidateMessage(stream: message.stream))
             updateBroadcast(replica)
@@ -130,7 +131,8 @@ package struct TrackingTable: ~Copyable {
         streams = streams.filter { $0.value.lastHeard > limit }
         updateBroadcast(replica)
         guard streams.isEmpty else { return evictExcess(context, replica) }
-        (table, registrationCount) = (TrackedKeys(), 0)
+        table = TrackedKeys()
+        registrationCount = 0
         replica.keyChanges.unwatchAll()
     }
 
@@ -182,7 +184,8 @@ package struct TrackingTable: ~Copyable {
             return invalidate(key, cause: .zero, context, replica) { $0.exists }
         }
         // A replica with an older version is behind. It checks again when its record changes.
-        let (version, exists) = (record.version, !record.isTombstone)
+        let version = record.version
+        let exists = !record.isTombstone
         invalidate(key, cause: version, context, replica) { held in
             version > held.version
                 ? exists || held.exists : version == held.version && held.exists && !exists

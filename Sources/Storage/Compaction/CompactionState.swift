@@ -26,7 +26,9 @@ struct CompactionState {
 
     mutating func begin(_ number: Int) {
         invariant(victim == 0, "the compaction of segment \(victim) ends before that of \(number)")
-        (victim, position, readUpTo) = (number, 0, 0)
+        victim = number
+        position = 0
+        readUpTo = 0
     }
 
     mutating func resume(at offset: Int) { position = offset }
@@ -34,7 +36,10 @@ struct CompactionState {
     /// Ends the compaction of a segment, if it is the victim.
     mutating func end(_ number: Int) { if number == victim { victim = 0 } }
 
-    mutating func reset() { (victim, debt) = (0, WorkDebt()) }
+    mutating func reset() {
+        victim = 0
+        debt = WorkDebt()
+    }
 
     mutating func tick() { recentBytes = recentBytes * 31 / 32 }
 

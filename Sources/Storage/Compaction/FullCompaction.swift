@@ -16,13 +16,15 @@ struct FullCompaction {
     func successor(of id: UInt32, in serial: UInt64) -> UInt32? { successors[serial]?[id] }
 
     mutating func setSuccessor(_ successor: UInt32, of id: UInt32, in serial: UInt64) {
-        (successors[serial, default: [:]][id], compressors) = (successor, [:])
+        successors[serial, default: [:]][id] = successor
+        compressors = [:]
     }
 
     mutating func compress(_ record: RecordView, with dictionary: ValueDictionary) -> [UInt8] {
         let key = ObjectIdentifier(dictionary.content)
         let compressor = compressors[key] ?? BlockCompressor(dictionary.content)
-        (compressors[key], work) = (compressor, work + record.size)
+        compressors[key] = compressor
+        work += record.size
         var copy: [UInt8] = []
         record.appendCompressed(
             compressor.compress(record.value), dictionary: dictionary.id, to: &copy)

@@ -22,7 +22,8 @@ extension RecordStore {
         let limit = configuration.memoryLimit ?? Self.assumedLimit
         let bytes = tombstoneBytes
         guard bytes > limit / 64 else { return .none }
-        let (used, capacity) = (usedBytes, Self.capacity(forLimit: limit))
+        let used = usedBytes
+        let capacity = Self.capacity(forLimit: limit)
         if unevictableBytes > capacity / 12 * 11 { return .critical }
         // This kind of eviction leaves tombstones, which displace further values.
         if configuration.evictsOnlyExpiring, used > capacity / 6 * 5 {

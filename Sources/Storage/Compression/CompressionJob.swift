@@ -54,7 +54,9 @@ package struct CompressionJob: Sendable {
         end: Int, hasRetired: Bool
     ) {
         let decompressor = RecordDecompressor()
-        var (offset, end, hasRetired) = (range.lowerBound, range.upperBound, false)
+        var offset = range.lowerBound
+        var end = range.upperBound
+        var hasRetired = false
         while offset < end {
             segment.prefetch(at: offset + 2 << 10, lines: 2)
             let record = segment.record(at: offset)

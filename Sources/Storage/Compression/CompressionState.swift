@@ -72,10 +72,14 @@ struct CompressionState {
     }
 
     mutating func begin(_ number: Int, serial: UInt64) {
-        (victim, probedEnd) = ((number, serial), 0)
+        victim = (number, serial)
+        probedEnd = 0
     }
 
-    mutating func tick() { (ticks, exhaustedAt) = (ticks + 1, 0) }
+    mutating func tick() {
+        ticks += 1
+        exhaustedAt = 0
+    }
 
     mutating func releaseCompressor() { idleCompressor = nil }
 
@@ -89,7 +93,8 @@ struct CompressionState {
         _ probe: CompressionJob.Result, with id: UInt32, isNew: Bool, isEvicting: Bool
     ) {
         training.recordSuccess(of: probe.valueBytes, hasImproved: isNew)
-        (dictionaryID, probedEnd) = (id, probe.end)
+        dictionaryID = id
+        probedEnd = probe.end
         // A cache compresses without end, and probing all of it would double the cost.
         trustedBytes = isEvicting ? 8 * probe.valueBytes : 0
     }
@@ -106,8 +111,11 @@ struct CompressionState {
 
     /// Makes the next job a probe that trains a dictionary.
     mutating func forgetDictionary() {
-        (dictionaryID, probedEnd, training) = (ValueDictionary.empty.id, 0, TrainingSchedule())
-        (trustedBytes, idleCompressor) = (0, nil)
+        dictionaryID = ValueDictionary.empty.id
+        probedEnd = 0
+        training = TrainingSchedule()
+        trustedBytes = 0
+        idleCompressor = nil
     }
 
     /// Returns the compressor for a batch of `bytes`.

@@ -30,7 +30,8 @@ package final class RecordDecompressor {
             return largeString
         }
         largeString = nil
-        let (stored, length) = (record.storedValue, record.originalLength)
+        let stored = record.storedValue
+        let length = record.originalLength
         guard stored.count > RecordView.compressionHeaderSize,
             let dictionary = dictionaries[id: record.dictionaryID]
         else { return nil }

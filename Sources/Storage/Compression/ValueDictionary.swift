@@ -17,7 +17,8 @@ package struct ValueDictionary: Sendable {
     }
 
     package init(copying other: ValueDictionary) {
-        (id, content) = (other.id, BlockDictionary(other.content.bytes))
+        id = other.id
+        content = BlockDictionary(other.content.bytes)
     }
 
     /// The memory in a `DictionaryTable`, which keeps a spare copy.

@@ -42,7 +42,8 @@ struct ValueSample {
     {
         bytes.withUnsafeBytes { bytes in
             guard !bytes.looksRandom else { return nil }
-            var (tests, training) = ([UnsafeRawBufferPointer](), [UnsafeRawBufferPointer]())
+            var tests = [UnsafeRawBufferPointer]()
+            var training = [UnsafeRawBufferPointer]()
             for (number, range) in excerpts.enumerated() {
                 let excerpt = UnsafeRawBufferPointer(rebasing: bytes[range])
                 let isTest = newSize == 0 || number % Self.testInterval == 0
@@ -84,7 +85,8 @@ extension UnsafeRawBufferPointer {
     var looksRandom: Bool {
         var counts = InlineArray<256, UInt16>(repeating: 0)
         let step = count >> 11 | 1
-        var (index, equalPairs) = (0, 0)
+        var index = 0
+        var equalPairs = 0
         while index < count {
             equalPairs += Int(counts[Int(self[index])])
             counts[Int(self[index])] += 1

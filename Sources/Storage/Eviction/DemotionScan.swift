@@ -33,7 +33,8 @@ struct DemotionScan {
     mutating func enable(in new: PartitionSet, upTo newMark: DemotionMark) -> Bool {
         var added = new
         added.subtract(partitions)
-        (partitions, isEnabled) = (new, !new.isEmpty)
+        partitions = new
+        isEnabled = !new.isEmpty
         mark = newMark
         exhaustedAt = 0
         return !added.isEmpty

@@ -64,7 +64,8 @@ struct EvictionHistory {
                 collapseIntoFloor(partition)
             }
         }
-        (self.regions, regionCount) = (regions, partitions.count)
+        self.regions = regions
+        regionCount = partitions.count
         guard table != nil else { return }
         table = nil
         allocate()
@@ -72,7 +73,8 @@ struct EvictionHistory {
 
     /// Records that versions of a key up to this timestamp were evicted.
     mutating func insert(_ id: UInt64, _ partition: Partition, _ clock: HybridTimestamp) {
-        (isEmpty, latest) = (false, max(latest, clock))
+        isEmpty = false
+        latest = max(latest, clock)
         allocate()
         guard let bucket = bucket(of: id, partition) else {
             return raiseFloor(partition, to: clock)
@@ -111,7 +113,8 @@ struct EvictionHistory {
     mutating func remove(_ id: UInt64, _ partition: Partition) {
         guard let bucket = bucket(of: id, partition) else { return }
         for way in 0..<Self.ways where bucket[2 * way] == id {
-            (bucket[2 * way], bucket[2 * way + 1]) = (0, 0)
+            bucket[2 * way] = 0
+            bucket[2 * way + 1] = 0
         }
     }
 
@@ -119,7 +122,10 @@ struct EvictionHistory {
 
     mutating func raiseFloor(_ partition: Partition, to clock: HybridTimestamp) {
         let number = Int(partition.number)
-        if clock.rawValue > 0 { (isEmpty, latest) = (false, max(latest, clock)) }
+        if clock.rawValue > 0 {
+            isEmpty = false
+            latest = max(latest, clock)
+        }
         floors[number] = max(floors[number], clock)
     }
 
@@ -145,7 +151,8 @@ struct EvictionHistory {
         guard let words = words(of: partition) else { return }
         for position in 0..<buckets * Self.ways where words[2 * position] != 0 {
             raiseFloor(partition, to: HybridTimestamp(rawValue: words[2 * position + 1]))
-            (words[2 * position], words[2 * position + 1]) = (0, 0)
+            words[2 * position] = 0
+            words[2 * position + 1] = 0
         }
     }
 

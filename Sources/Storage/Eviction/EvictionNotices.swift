@@ -58,7 +58,8 @@ package enum PeerEvictionNotice {
         ) -> Field {
             Field(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: field))
         }
-        let (length, time) = (Int(load(16, as: UInt16.self)), load(18, as: Int64.self))
+        let length = Int(load(16, as: UInt16.self))
+        let time = load(18, as: Int64.self)
         guard length > 0, bytes.count >= headerSize + length, time >= 0 else { return nil }
         let version = GrepvineVersion(
             clock: HybridTimestamp(rawValue: load(0, as: UInt64.self)),

@@ -68,14 +68,17 @@ struct EvictionScanState {
 
     /// Changes the mode, and abandons the scan.
     mutating func setMode(_ mode: EvictionMode) {
-        (self.mode, victim, skippedSegments) = (mode, 0, [:])
+        self.mode = mode
+        victim = 0
+        skippedSegments = [:]
     }
 
     func decides(_ hash: KeyHash) -> Bool { isDecider[hash.tableNumber] }
 
     mutating func decide(for partitions: [Partition]) {
         if partitions.contains(where: { !isDecider[Int($0.number)] }) {
-            (skippedSegments, urgentBytes) = ([:], 0)
+            skippedSegments = [:]
+            urgentBytes = 0
         }
         for number in 0..<Partition.count { isDecider[number] = false }
         for partition in partitions { isDecider[Int(partition.number)] = true }
@@ -94,7 +97,9 @@ struct EvictionScanState {
                 isSpilling: mode == .spilling, smallShare: ghosts.smallQueueShare,
                 skipping: skippedSegments)
         else { return nil }
-        (victim, serial, position) = (number, segments.states[number].serial, 0)
+        victim = number
+        serial = segments.states[number].serial
+        position = 0
         // The scan undoes this when it finds a candidate.
         if mode != .spilling { skippedSegments[number] = serial }
         return number
@@ -128,7 +133,10 @@ struct EvictionScanState {
     /// The bytes that clients write in a tick, at their recent rate.
     var bytesPerTick: Int { recentBytes / 32 }
 
-    mutating func didFindRoom() { (debt, urgentBytes) = (WorkDebt(), 0) }
+    mutating func didFindRoom() {
+        debt = WorkDebt()
+        urgentBytes = 0
+    }
 
     mutating func willWrite(_ bytes: Int) { recentBytes += bytes }
 
@@ -166,7 +174,8 @@ extension SegmentTable {
     fileprivate func nextToEvict(
         isSpilling: Bool, smallShare: Double, skipping skipped: [Int: UInt64]
     ) -> Int? {
-        var (newBytes, skippedBytes) = (0, 0)
+        var newBytes = 0
+        var skippedBytes = 0
         var oldest: (new: Int?, main: Int?)
         for number in states.indices
         where states[number].holdsFullRecords && !states[number].isCold

@@ -40,7 +40,8 @@ struct GhostQueue {
 
     /// Notes that a key without a value is stored, and returns whether it is a member.
     mutating func readmit(_ hash: KeyHash, storedKeys: Int) -> Bool {
-        let (isMember, steps) = (has(hash.bits), Self.steps)
+        let isMember = has(hash.bits)
+        let steps = Self.steps
         let step = isMember ? (has(~hash.bits) ? steps.main : steps.small) : steps.neither
         let share = smallQueueShare + step / Double(storedKeys + 1)
         smallQueueShare = min(max(share, Self.shares.lowerBound), Self.shares.upperBound)

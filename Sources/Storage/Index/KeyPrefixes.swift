@@ -46,7 +46,8 @@ package struct KeyPrefixes: Hashable, Sendable {
     }
 
     private static func split(_ encoded: [UInt8]) -> [[UInt8]] {
-        var (rest, prefixes) = (encoded[...], [[UInt8]]())
+        var rest = encoded[...]
+        var prefixes = [[UInt8]]()
         while let length = rest.popFirst() {
             prefixes.append(Array(rest.prefix(Int(length))))
             rest = rest.dropFirst(Int(length))

@@ -26,7 +26,8 @@ extension RecordStore {
             let isLeaving =
                 state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
                 && (compressesSmallQueue || !state.isInSmallQueue) && !expectsDemotion(of: state)
-            let (priority, gain) = (state.isInSmallQueue ? 0 : 1, isLeaving ? 0 : gain(of: state))
+            let priority = state.isInSmallQueue ? 0 : 1
+            let gain = isLeaving ? 0 : gain(of: state)
             if gain > 0, (priority, gain) > (best.priority, best.gain) {
                 best = (priority, gain, number)
             }

@@ -33,7 +33,10 @@ struct SegmentIndexingActivity {
 
     mutating func didDiscard(indexOf bytes: Int) { missingBytes = bytes }
 
-    mutating func didAttachIndex() { (missingBytes, stableTicks) = (0, 0) }
+    mutating func didAttachIndex() {
+        missingBytes = 0
+        stableTicks = 0
+    }
 
     mutating func tick(tail: Int, deadBytes: Int) {
         let isSettled = deadBytes - lastDeadBytes <= tail / Self.overwriteDivisor
@@ -41,7 +44,9 @@ struct SegmentIndexingActivity {
         settledTicks = isSettled ? settledTicks + 1 : 0
         idleTicks = isStable && tail == lastTail ? idleTicks + 1 : 0
         stableTicks = isStable ? stableTicks + 1 : 0
-        (lastTail, lastDeadBytes, overwritten) = (tail, deadBytes, 0)
+        lastTail = tail
+        lastDeadBytes = deadBytes
+        overwritten = 0
     }
 
     /// Returns whether the segment should get an index that covers `gain` more bytes.

@@ -29,7 +29,9 @@ package final class SerializedSearchIndex: Sendable {
         for (part, range) in zip(parts, ranges) {
             (memory.base + range.lowerBound).copyMemory(from: part, byteCount: part.count)
         }
-        (self.memory, self.ranges, self.covered) = (memory, ranges, covered)
+        self.memory = memory
+        self.ranges = ranges
+        self.covered = covered
     }
 
     /// All parts. Valid while the index is retained.

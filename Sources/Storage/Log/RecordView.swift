@@ -139,7 +139,8 @@ package struct RecordView {
 
     /// Returns whether this record's key sorts before the other's in bytewise order.
     package func precedes(_ other: RecordView) -> Bool {
-        let (left, right) = (key, other.key)
+        let left = key
+        let right = other.key
         guard let first = left.baseAddress, let second = right.baseAddress else { return false }
         let order = memcmp(first, second, min(left.count, right.count))
         return order == 0 ? left.count < right.count : order < 0

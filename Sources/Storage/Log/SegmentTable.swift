@@ -192,7 +192,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     mutating func tickIndexing() {
         for number in states.indices where !states[number].isFree {
-            let (tail, deadBytes) = (states[number].tail, states[number].deadBytes)
+            let tail = states[number].tail
+            let deadBytes = states[number].deadBytes
             states[number].indexing.tick(tail: tail, deadBytes: deadBytes)
         }
     }
@@ -569,7 +570,10 @@ extension SegmentTable {
     mutating func adopt(_ persisted: PersistedSegment) -> Int? {
         lastSerial = max(lastSerial, persisted.serial)
         guard let number = add(persisted.segment, persisted.serial, .main) else { return nil }
-        change(number) { ($0.tail, $0.isCold) = (persisted.tail, persisted.isCold) }
+        change(number) {
+            $0.tail = persisted.tail
+            $0.isCold = persisted.isCold
+        }
         return number
     }
 
@@ -684,19 +688,23 @@ struct SegmentTotals: Equatable {
 
     /// Adds a segment (1) or removes it (-1).
     fileprivate mutating func count(_ state: SegmentState, by sign: Int) {
-        let (bytes, dead) = (sign * state.tail, sign * state.deadBytes)
+        let bytes = sign * state.tail
+        let dead = sign * state.deadBytes
         count += sign
         bitmapBytes += sign * state.dead.bytes
         searchIndexBytes += sign * (state.searchIndex?.footprint ?? 0)
         indexedBytes += sign * state.indexedBytes
         guard !state.isCold else {
-            (coldBytes, coldDeadBytes) = (coldBytes + bytes, coldDeadBytes + dead)
+            coldBytes += bytes
+            coldDeadBytes += dead
             return
         }
         mappedBytes += sign * (state.segment?.footprint ?? 0)
-        (usedBytes, deadBytes) = (usedBytes + bytes, deadBytes + dead)
+        usedBytes += bytes
+        deadBytes += dead
         guard !state.isOpen else { return }
-        (sealedBytes, sealedDeadBytes) = (sealedBytes + bytes, sealedDeadBytes + dead)
+        sealedBytes += bytes
+        sealedDeadBytes += dead
         if state.isMostlyDead { mostlyDeadCount += sign }
     }
 }

@@ -94,7 +94,8 @@ package struct PersistedSegment: Sendable {
                 case let marker?: markers.append((offset, marker))
                 }
                 offset += record.size
-                (tail, tornBytes) = (offset, 0)
+                tail = offset
+                tornBytes = 0
                 count += 1
             } else {
                 // No valid record starts here, so look for the next one: records start at multiples

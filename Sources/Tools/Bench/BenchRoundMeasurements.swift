@@ -27,7 +27,8 @@ struct BenchRoundMeasurements: Sendable {
         case .miss: misses += 1
         case .wrongValue: wrongValues += 1
         case .error(let text):
-            (errors, firstError) = (errors + 1, firstError ?? text)
+            errors += 1
+            firstError = firstError ?? text
             return
         }
         latencies.record(latency)

@@ -17,7 +17,8 @@ struct BenchWorkload: Sendable {
             values[.benchPrefix] + BenchKey.namespace, of: [UInt8].self, id: GrepvineKey.self
         )
         .with(consistency: values[.consistency])
-        (keys, size) = (values[.benchKeys], values[.size])
+        keys = values[.benchKeys]
+        size = values[.size]
     }
 
     /// Sets every key once.
@@ -91,7 +92,8 @@ struct BenchWorkload: Sendable {
     private func runLoop(
         _ operation: BenchOperation, on numbers: AnyIterator<Int>, until end: Int64
     ) async -> BenchRoundMeasurements {
-        var (round, counts) = (BenchRoundMeasurements(), [Int: Int64]())
+        var round = BenchRoundMeasurements()
+        var counts = [Int: Int64]()
         for number in numbers {
             let call = await call(operation, number, above: counts[number])
             round.record(call.outcome, latency: call.latency)
@@ -105,9 +107,12 @@ struct BenchWorkload: Sendable {
     private func runBursts(
         _ operation: BenchOperation, of calls: Int, _ schedule: BenchSchedule, seed: UInt64
     ) async -> BenchRoundMeasurements {
-        var (round, schedule, counts) = (BenchRoundMeasurements(), schedule, [Int: Int64]())
+        var round = BenchRoundMeasurements()
+        var schedule = schedule
+        var counts = [Int: Int64]()
         let numbers = keyNumbers(for: operation, task: 0, of: 1, seed: seed)
-        let (start, duration) = (now, schedule.bursts * schedule.interval)
+        let start = now
+        let duration = schedule.bursts * schedule.interval
         for burst in 1...schedule.bursts {
             let burstNumbers = (0..<calls).compactMap { _ in numbers.next() }
             if burstNumbers.isEmpty { break }

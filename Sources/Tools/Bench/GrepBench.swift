@@ -22,7 +22,8 @@ struct GrepBench {
     }
 
     func run() async throws -> ExitCode {
-        let (values, console) = (invocation.values, invocation.console)
+        let values = invocation.values
+        let console = invocation.console
         guard let level = GrepQuery.Consistency((values[.consistency] ?? .one).rawValue) else {
             throw CommandError("--consistency must be ONE or QUORUM with --grep")
         }

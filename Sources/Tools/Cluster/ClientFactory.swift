@@ -37,7 +37,8 @@ package struct ClientFactory: Sendable {
     /// Returns the files that the TLS flags name, or nil if none is given. With `--token` or
     /// `--user`, the administrator's certificate in `--tls-dir` is not presented.
     private static func tls(_ values: ResolvedSettings) -> GrepvineTLSConfiguration? {
-        let (certificate, key) = (values[.tlsCert], values[.tlsKey])
+        let certificate = values[.tlsCert]
+        let key = values[.tlsKey]
         var files = values[.tlsDir].map(GrepvineTLSConfiguration.client)
         if let ca = values[.tlsCA] {
             files = files ?? GrepvineTLSConfiguration(caFile: ca)

@@ -35,7 +35,8 @@ package struct EntryReader {
     )] {
         if unread.isEmpty { unread = try await nextPage(client)[...] }
         retryLimit = .seconds(30)
-        let (batch, level) = (unread.prefix(batchSize), self.level)
+        let batch = unread.prefix(batchSize)
+        let level = self.level
         let results = try await RetryPolicy(limit: retryLimit).run { () throws(GrepvineError) in
             try await GrepvineError.catching {
                 // A miss must mean that the key is gone, and not that its holder is silent.
@@ -56,7 +57,8 @@ package struct EntryReader {
     private mutating func nextPage(_ client: GrepvineClient) async throws(GrepvineError)
         -> [GrepvineKey]
     {
-        let (before, policy) = (pages, RetryPolicy(limit: retryLimit))
+        let before = pages
+        let policy = RetryPolicy(limit: retryLimit)
         return try await policy.run { () throws(GrepvineError) in
             pages = before
             return try await GrepvineError.catching { try await pages.next(KeyOperations(client)) }

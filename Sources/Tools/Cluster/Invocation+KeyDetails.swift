@@ -13,7 +13,8 @@ extension Invocation {
         }
         var reader = try EntryReader(
             values, maxBatchSize: 256, atQuorum: values[.keysConsistency] == .quorum)
-        var (found, problems) = (false, [String]())
+        var found = false
+        var problems = [String]()
         let isJSON = values[.json]
         try await cluster.scanning.use { client in
             while !reader.isFinished, !console.output.isClosed {

@@ -39,7 +39,9 @@ extension KeyPager {
         var query = GrepQuery.listingKeys()
         // At ONE a witness can answer a listing, but not a search of key names.
         if needsValues, consistency == .one {
-            (query.target, query.options.inverted, query.output) = (.keys, false, .keys)
+            query.target = .keys
+            query.options.inverted = false
+            query.output = .keys
         }
         query.consistency = consistency
         query.filter.contentType = contentType

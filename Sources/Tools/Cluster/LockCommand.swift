@@ -21,7 +21,9 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let commandLine = invocation.arguments.dropFirst().map(\.bytes)
-        let (name, ttl, wait) = (invocation.key, values[.lease], values[.lockWait])
+        let name = invocation.key
+        let ttl = values[.lease]
+        let wait = values[.lockWait]
         return try await invocation.cluster.use { client in
             do {
                 return try await cancellingOnSignal {

@@ -18,7 +18,8 @@ extension Command {
             rolloutHelp,
         ]
     ) { invocation in
-        let (prefix, rule) = (invocation.arguments[0].bytes, try invocation.prefixRule())
+        let prefix = invocation.arguments[0].bytes
+        let rule = try invocation.prefixRule()
         let rollout = try await invocation.cluster.use { client in
             let old = try await client.prefixRules()[prefix]
             let rollout = try await invocation.change(prefix, to: rule, client)

@@ -13,7 +13,10 @@ package struct SettingRollout: Sendable {
     /// The members that are dead or stopped. They apply the change when they return.
     private var down: Set<NodeID> = []
 
-    package init(name: String, topology: Topology) { (self.name, self.topology) = (name, topology) }
+    package init(name: String, topology: Topology) {
+        self.name = name
+        self.topology = topology
+    }
 
     /// The names of the live members that have not confirmed the change.
     package var pending: [String] { names { !applied.contains($0) && !down.contains($0) } }

@@ -20,20 +20,23 @@ extension Invocation {
         let prefix = try GrepvineKey.checkedPrefix(values[.keyPrefix]?.bytes ?? [])
         var query = StatisticsQuery(prefix: prefix, limit: values[.topLimit])
         let isLive = console.output.isTerminal && !values[.topOnce] && !values[.json]
-        var (walk, nextWalk) = (PrefixStatistics(), ContinuousClock.now)
+        var walk = PrefixStatistics()
+        var nextWalk = ContinuousClock.now
         while true {
             let start = ContinuousClock.now
             query.includesSizes = start >= nextWalk
             let latest = try await client.statistics(query)
             if query.includesSizes {
                 let pause: Duration = max(.seconds(60), start.duration(to: .now) * 50)
-                (walk, nextWalk) = (latest, start + pause)
+                walk = latest
+                nextWalk = start + pause
             }
             let top = TopKeys(latest, prefix: prefix)
             let text = top.rateTable + TopKeys(walk, prefix: prefix).sizeTables
             if isLive { console.output.write("\u{1b}[H\u{1b}[2J") }
             console.output.write(values[.json] ? top.json : text)
-            let (isWritten, warning) = (console.output.flush(), walk.warning ?? latest.warning)
+            let isWritten = console.output.flush()
+            let warning = walk.warning ?? latest.warning
             if let warning { console.warn(warning) }
             guard isLive, isWritten else { return warning == nil ? .success : .partial }
             try await Task.sleep(for: .seconds(2))

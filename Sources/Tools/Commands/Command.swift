@@ -40,7 +40,9 @@ package struct Invocation: Sendable {
     package init(
         command: Command, values: ResolvedSettings, arguments: [RawArgument], console: Console
     ) {
-        (self.command, self.values, self.arguments) = (command, values, arguments)
+        self.command = command
+        self.values = values
+        self.arguments = arguments
         self.console = console
     }
 

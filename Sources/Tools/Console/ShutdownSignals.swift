@@ -24,7 +24,8 @@ package enum ShutdownSignals {
         for other in [SIGUSR1, SIGUSR2, SIGHUP] where !handled.contains(other) {
             signal(other, SIG_IGN)
         }
-        let (writeEnd, readEnd) = (writeEnd, readEnd)
+        let writeEnd = writeEnd
+        let readEnd = readEnd
         precondition(writeEnd >= 0)
         for number in handled {
             signal(number) { received in

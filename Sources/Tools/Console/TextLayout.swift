@@ -24,7 +24,9 @@ package struct TextLayout {
     /// not fit on a line of its own.
     func lines(of words: [String], prefix: String = "", indent: Int) -> String {
         let margin = String(repeating: " ", count: indent)
-        var (text, line, isLineEmpty) = ("", prefix, true)
+        var text = ""
+        var line = prefix
+        var isLineEmpty = true
         for word in words {
             if !isLineEmpty {
                 if line.count + 1 + word.count > width {
@@ -38,7 +40,8 @@ package struct TextLayout {
             while line.count + rest.count > width {
                 let head = rest.prefix(max(1, width - line.count))
                 text += line + head + "\n"
-                (line, rest) = (margin, rest.dropFirst(head.count))
+                line = margin
+                rest = rest.dropFirst(head.count)
             }
             line += rest
             isLineEmpty = false

@@ -59,7 +59,10 @@ struct GrepCommandOptions {
             try configureFormat(values)
         }
         query.options.decodesMatches = style.onlyMatching && style.format != .json
-        if query.output != .lines { (query.contextBefore, query.contextAfter) = (0, 0) }
+        if query.output != .lines {
+            query.contextBefore = 0
+            query.contextAfter = 0
+        }
         style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
         configureBinaryMode(values)
         if let problem = query.targetProblem { throw CommandError(problem) }
@@ -128,7 +131,8 @@ struct GrepCommandOptions {
             caseFlag == .grep(.ignoreCase)
                 || caseFlag == .smartCase && !SmartCase.hasUppercase(pattern, isLiteral)
         }
-        let (required, excluded) = (query.filter.required, query.filter.excluded)
+        let required = query.filter.required
+        let excluded = query.filter.excluded
         let foldsCase = ignoresCase("") && patterns.allSatisfy(ignoresCase)
         // All patterns share the query's options, but smart case decides for each filter alone.
         let staysLiteral =
@@ -149,7 +153,8 @@ struct GrepCommandOptions {
         query.pattern = expression(patterns)
         query.filter.required = required.map(filter)
         query.filter.excluded = excluded.map(filter)
-        (query.options.isLiteral, query.options.ignoresCase) = (staysLiteral, foldsCase)
+        query.options.isLiteral = staysLiteral
+        query.options.ignoresCase = foldsCase
         if matchesEntireLines { query.options.wholeWords = false }
         query.options.endsLinesWithCRLF = values[.crlf]
     }

@@ -31,8 +31,10 @@ struct GrepFollow: FeedPrinter {
         try require(
             !values.isSet(.grep(.consistency)) || request.query.consistency == .quorum,
             "--follow always searches the existing documents at QUORUM")
-        var (query, grep) = (ChangeQuery(), request.query)
-        (grep.limit, grep.cursor) = (nil, nil)
+        var query = ChangeQuery()
+        var grep = request.query
+        grep.limit = nil
+        grep.cursor = nil
         query.grep = grep
         query.start = values[.skipExisting] ? .now : .existing
         let follow = request.isQuiet ? nil : GrepFollow(printer: GrepPrinter(request.style))

@@ -14,7 +14,8 @@ struct GrepPrinter {
 
     init(_ style: GrepStyle) {
         self.style = style
-        (linePrinter, recordPrinter) = (LinePrinter(style), LinePrinter(style.ofRecord))
+        linePrinter = LinePrinter(style)
+        recordPrinter = LinePrinter(style.ofRecord)
     }
 
     mutating func print(_ hit: GrepHit, to bytes: inout [UInt8]) {
@@ -54,7 +55,8 @@ struct GrepPrinter {
             hit.binaryOffset == nil
         {
             if hasPrintedLines, !followsRecord { bytes += style.lineEnd }
-            (hasPrintedLines, followsRecord) = (true, true)
+            hasPrintedLines = true
+            followsRecord = true
             recordPrinter.timestamp = linePrinter.timestamp
             recordPrinter.keyNote = encodings(of: hit)
             return recordPrinter.print(line, of: hit.key, to: &bytes)

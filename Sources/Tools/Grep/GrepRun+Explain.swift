@@ -6,7 +6,10 @@ import GrepvineSearch
 extension GrepRun {
     func explain(_ client: GrepvineClient) async throws -> ExitCode {
         var query = request.query
-        if !query.target.isListing { (query.output, query.fields) = (.lineCounts, []) }
+        if !query.target.isListing {
+            query.output = .lineCounts
+            query.fields = []
+        }
         let usesIndex = query.target == .values || query.target == .rawValues
         let plan = usesIndex ? (try? TrigramPlan(query)) : nil
         let start = CurrentProcess.monotonicNanoseconds

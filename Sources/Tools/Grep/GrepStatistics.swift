@@ -43,7 +43,8 @@ struct GrepStatistics: Sendable {
 extension GrepStream {
     /// Reads the stream to its end, and keeps only the totals of its hits.
     func totals() async throws -> (found: GrepStatistics, summary: GrepSummary) {
-        var (found, summary) = (GrepStatistics(), GrepSummary())
+        var found = GrepStatistics()
+        var summary = GrepSummary()
         for try await event in self {
             switch event {
             case .hit(let hit): found.add(hit, printed: 0)

@@ -63,7 +63,8 @@ struct GrepStyle: Sendable {
     /// The style of a document that `joinsRecords` applies to. Its line needs no number.
     var ofRecord: GrepStyle {
         var style = self
-        (style.heading, style.lineNumbers) = (false, asksForLineNumbers)
+        style.heading = false
+        style.lineNumbers = asksForLineNumbers
         return style
     }
 

@@ -6,7 +6,8 @@ extension GrepvineTime {
     /// zone. The default date is that of `now`.
     init?(local text: String, now: GrepvineTime) {
         var parts = text.split(whereSeparator: { $0 == " " || $0 == "T" }).map { String($0) }
-        var (seconds, fields) = (time_t(now.milliseconds / 1000), tm())
+        var seconds = time_t(now.milliseconds / 1000)
+        var fields = tm()
         guard localtime_r(&seconds, &fields) != nil else { return nil }
         let today = String((now + Duration.seconds(fields.tm_gmtoff)).rfc3339.prefix(10))
         if parts.count == 1 {

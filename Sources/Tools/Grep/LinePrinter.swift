@@ -65,12 +65,14 @@ struct LinePrinter {
         _ text: ArraySlice<UInt8>, _ line: GrepHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
-        var (text, matches) = (text, matches)
+        var text = text
+        var matches = matches
         if style.escapesBinaryLines,
             let excerpt = BinaryExcerpt(
                 withoutLineEnding(text), around: matches.isEmpty ? line.matches : matches)
         {
-            (text, matches) = (excerpt.text[...], excerpt.matches)
+            text = excerpt.text[...]
+            matches = excerpt.matches
         }
         let highlights = style.color && !matches.isEmpty
         let trimmed = trimmed(text)

@@ -32,7 +32,8 @@ struct ChangePreview {
         listing.query.pattern = ""
         listing.query.options = GrepQuery.Options()
         listing.query.filter.jsonPath = nil
-        (listing.query.filter.required, listing.query.filter.excluded) = ([], [])
+        listing.query.filter.required = []
+        listing.query.filter.excluded = []
         let found = try await Self.search(listing, client, timeout, keeping: Self.maxUnreadableKeys)
         unreadableKeys = found.keys
     }

@@ -21,7 +21,8 @@ struct GrepChange {
 
     /// Returns nil if the command is an ordinary search.
     init?(_ invocation: Invocation, _ query: GrepQuery) throws(CommandError) {
-        let (values, ttl) = (invocation.values, invocation.values[.expire])
+        let values = invocation.values
+        let ttl = invocation.values[.expire]
         guard values[.delete] || ttl != nil else {
             let flags: [Setting] = [.dryRun, .confirmChange, .detach]
             guard let flag = flags.first(where: values.isGiven)?.flag else { return nil }
@@ -43,7 +44,8 @@ struct GrepChange {
             invocation.console.canAsk || values[.confirmChange] || values[.dryRun],
             "\(name) asks for confirmation, which needs a terminal; use --yes to confirm, or"
                 + " --dry-run to count the documents; nothing was changed")
-        (self.invocation, self.query) = (invocation, query)
+        self.invocation = invocation
+        self.query = query
         action = ttl.map(GrepJob.Action.expire) ?? .delete
         if let problem = GrepJob(query, action).patternProblem {
             throw CommandError("\(problem); nothing was changed")

@@ -15,7 +15,8 @@ extension Job {
             return isFinished ? text : text + ", \(position / max(1, parts.count)) % done"
         }
         let counts = counts
-        var (total, verb): (Int?, String) = (nil, "stored")
+        var total: Int? = nil
+        var verb: String = "stored"
         if case .grep(let work) = specification {
             total = work.expectedCount
             verb = work.action == .delete ? "deleted" : "set to expire"

@@ -48,11 +48,13 @@ struct JobWatcher {
     func wait(_ client: GrepvineClient, from known: JobReport? = nil, timeout: Duration? = nil)
         async throws -> ExitCode
     {
-        let (console, hint) = (console, continuationHint)
+        let console = console
+        let hint = continuationHint
         let clearLine = console.errors.isTerminal ? "\r\u{1b}[K" : ""
         let start = ContinuousClock.now
         var report = if let known { known } else { try await client.jobs(.show(id)) }
-        var (repliedAt, throttle) = (ContinuousClock.now, ProgressThrottle())
+        var repliedAt = ContinuousClock.now
+        var throttle = ProgressThrottle()
         if report.jobs.first?.isFinished == false {
             ShutdownSignals.install {
                 console.printMessage("\(clearLine)grepvine: \(hint)")
@@ -74,7 +76,8 @@ struct JobWatcher {
             }
             try await Task.sleep(for: Self.pollInterval)
             do {
-                (report, repliedAt) = (try await client.jobs(.show(id)), .now)
+                report = try await client.jobs(.show(id))
+                repliedAt = .now
             } catch {
                 let isFinal = [.unknownJob, .permissionDenied, .unauthenticated].contains(
                     error.code)

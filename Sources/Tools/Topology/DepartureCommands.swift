@@ -48,7 +48,8 @@ extension Command {
             "Waits until all replicas are restored. Exit code 1 means that --timeout expired.",
         ]
     ) { invocation in
-        let (names, console) = (invocation.names, invocation.console)
+        let names = invocation.names
+        let console = invocation.console
         return try await invocation.watchTopology { watcher in
             let first = try await watcher.fetch()
             if first.members(named: names).contains(where: { $0.state.condition == .unreachable }) {
@@ -98,7 +99,8 @@ extension Topology {
         let old = report.topology
         let recovering = zip(old.members, report.members).filter { $1.condition == .recovering }
             .map(\.0.id)
-        var (lost, weakened) = (0, 0)
+        var lost = 0
+        var weakened = 0
         for partition in Partition.all where isForced {
             let owners = old.establishedOwners(of: partition)
             let kept = owners.filter { member($0) != nil }

@@ -18,7 +18,9 @@ struct RebalanceProgress {
         guard plan.moveCount > 0 else { return nil }
         let remaining = report.topology.remainingMoves
         if start?.plan != plan.epoch {
-            (start, counts, bytes) = ((plan.epoch, remaining, now), [:], 0)
+            start = (plan.epoch, remaining, now)
+            counts = [:]
+            bytes = 0
         }
         for (member, state) in zip(report.topology.members, report.members) {
             // A count begins again at 0 with a new plan or a restart.

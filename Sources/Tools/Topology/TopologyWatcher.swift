@@ -24,9 +24,9 @@ struct TopologyWatcher {
     private static let maxExitTime = Duration.seconds(60)
 
     init(_ client: GrepvineClient, _ invocation: Invocation) {
-        (self.client, self.invocation, timeout) = (
-            client, invocation, invocation.values[.waitLimit]
-        )
+        self.client = client
+        self.invocation = invocation
+        timeout = invocation.values[.waitLimit]
         addresses = client.configuration.seeds
     }
 
@@ -70,7 +70,8 @@ struct TopologyWatcher {
         // The node gives up first, and says whether the change may still take effect.
         let topology = try await client.change(
             topology: change, at: addresses.first, timeout: Self.maxSilence)
-        (newest, hasSubmitted) = (topology, true)
+        newest = topology
+        hasSubmitted = true
         return topology
     }
 
@@ -80,7 +81,8 @@ struct TopologyWatcher {
     mutating func wait(
         showsProgress: Bool = true, until isDone: (TopologyReport, Duration) throws -> Bool
     ) async throws -> (report: TopologyReport, isDone: Bool) {
-        var (progress, throttle) = (RebalanceProgress(), ProgressThrottle())
+        var progress = RebalanceProgress()
+        var throttle = ProgressThrottle()
         var last: (report: TopologyReport?, at: Duration) = (nil, elapsed)
         while true {
             let askedAt = elapsed

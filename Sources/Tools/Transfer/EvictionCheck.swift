@@ -42,7 +42,8 @@ package struct EvictionCheck: Sendable {
 
     package init(_ client: GrepvineClient, _ console: Console) async {
         before = await Self.sample(client, after: nil)
-        (self.client, self.console) = (client, console)
+        self.client = client
+        self.console = console
     }
 
     /// Returns why keys that were written since the check began may be gone; nil if none is.

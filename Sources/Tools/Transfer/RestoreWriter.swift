@@ -16,7 +16,8 @@ package struct RestoreWriter {
     package let level: GrepvineConsistency?
 
     package init(client: GrepvineClient, level: GrepvineConsistency?) {
-        (self.client, self.level) = (client, level)
+        self.client = client
+        self.level = level
     }
 
     /// Writes a value, and returns the reason if that fails.

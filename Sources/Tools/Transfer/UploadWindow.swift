@@ -9,7 +9,8 @@ package struct UploadWindow {
     /// - Parameter allowsOvershoot: Whether the last upload to start may take the total above
     ///   `maxBytes`, so that items of more than half that size still overlap.
     package init(maxCount: Int = 256, allowsOvershoot: Bool = false) {
-        (self.maxCount, self.allowsOvershoot) = (maxCount, allowsOvershoot)
+        self.maxCount = maxCount
+        self.allowsOvershoot = allowsOvershoot
     }
 
     /// Whether an item may start beside the uploads in flight. An empty window admits any size.
@@ -30,7 +31,9 @@ package struct UploadWindow {
         completed: (Item, Outcome) -> Bool
     ) async {
         await withTaskGroup(of: (Item, Int, Outcome).self) { group in
-            var (count, bytes, isOpen) = (0, 0, true)
+            var count = 0
+            var bytes = 0
+            var isOpen = true
             var waiting: (Item, Int)?
             while true {
                 if isOpen, waiting == nil, count < maxCount {
@@ -40,12 +43,15 @@ package struct UploadWindow {
                 if isOpen, let (item, size) = waiting,
                     admits(size: size, inFlight: count, bytes: bytes)
                 {
-                    (count, bytes, waiting) = (count + 1, bytes + size, nil)
+                    count += 1
+                    bytes += size
+                    waiting = nil
                     group.addTask { (item, size, await upload(item)) }
                     continue
                 }
                 guard let (item, size, outcome) = await group.next() else { return }
-                (count, bytes) = (count - 1, bytes - size)
+                count -= 1
+                bytes -= size
                 if !completed(item, outcome) {
                     isOpen = false
                     group.cancelAll()

@@ -44,8 +44,12 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         _ query: ChangeQuery, cursor given: String?, limit: Int?, duration: Duration?,
         _ printer: Printer?, _ invocation: Invocation
     ) throws(CommandError) {
-        (self.query, self.limit, self.duration, self.printer) = (query, limit, duration, printer)
-        (values, console) = (invocation.values, invocation.console)
+        self.query = query
+        self.limit = limit
+        self.duration = duration
+        self.printer = printer
+        values = invocation.values
+        console = invocation.console
         cursorFile = values[.cursorFile].map(CursorFile.init)
         try require(given == nil || cursorFile == nil, "--cursor cannot be used with --cursor-file")
         if let cursor = try cursorFile?.read() ?? given { self.query.start = .cursor(cursor) }

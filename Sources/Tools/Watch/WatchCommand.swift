@@ -73,7 +73,8 @@ struct ChangePrinter: FeedPrinter {
     /// Returns the length of the first character, or 0 if it is invalid UTF-8, a control character,
     /// a line separator or a change of the writing direction.
     private static func printableLength(at text: ArraySlice<UInt8>) -> Int {
-        var (decoder, iterator) = (UTF8(), text.makeIterator())
+        var decoder = UTF8()
+        var iterator = text.makeIterator()
         guard case .scalarValue(let scalar) = decoder.decode(&iterator) else { return 0 }
         switch scalar.value {
         case 0..<0x20, 0x7f...0x9f, 0x61c, 0x200e, 0x200f, 0x2028...0x202e, 0x2066...0x2069:

@@ -16,11 +16,14 @@ func writeDigits(_ number: UInt64, at start: UnsafeMutablePointer<UInt8>) -> Int
         return 1
     }
     if number < 100 {
-        (start[0], start[1]) = (digit(short / 10), digit(short % 10))
+        start[0] = digit(short / 10)
+        start[1] = digit(short % 10)
         return 2
     }
     guard number < 1000 else { return writeManyDigits(number, at: start) }
-    (start[0], start[1], start[2]) = (digit(short / 100), digit(short / 10 % 10), digit(short % 10))
+    start[0] = digit(short / 100)
+    start[1] = digit(short / 10 % 10)
+    start[2] = digit(short % 10)
     return 3
 }
 

@@ -9,7 +9,8 @@ extension IOBuffer {
         var separator = UInt8(ascii: "[")
         while let match = matches.next() {
             let start = writer(reserving: 44)
-            (start[0], start[1]) = (separator, UInt8(ascii: "["))
+            start[0] = separator
+            start[1] = UInt8(ascii: "[")
             var end = start + 2
             end += writeDigits(UInt64(truncatingIfNeeded: match.lowerBound), at: end)
             end[0] = UInt8(ascii: ",")

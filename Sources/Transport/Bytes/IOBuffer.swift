@@ -74,7 +74,9 @@ package struct IOBuffer: ~Copyable {
         guard isEmpty, capacity > retained else { return }
         free(base)
         base = nil
-        (head, tail, capacity) = (0, 0, 0)
+        head = 0
+        tail = 0
+        capacity = 0
     }
 
     /// Frees the capacity that the contents do not need.
@@ -162,10 +164,12 @@ package struct IOBuffer: ~Copyable {
     /// block, so that it is neither copied nor held twice.
     private mutating func reallocate(_ size: Int) {
         if let base, head > 0 { base.copyMemory(from: base + head, byteCount: count) }
-        (head, tail) = (0, count)
+        tail = count
+        head = 0
         guard size != capacity else { return }
         guard let block = realloc(base, size) else { fatalError("cannot allocate \(size) bytes") }
-        (base, capacity) = (block, size)
+        base = block
+        capacity = size
     }
 }
 

@@ -48,8 +48,10 @@ package final class AuthenticatedCipher {
                 bytes.count <= 1 << 20
             else { return false }
             let body = base + associatedLength
-            let (nonce, tag) = (body - Self.nonceSize, body + length)
-            let (start, count) = (Int32(associatedLength), Int32(length))
+            let nonce = body - Self.nonceSize
+            let tag = body + length
+            let start = Int32(associatedLength)
+            let count = Int32(length)
             let code =
                 encrypts
                 ? grepvine_gcm_encrypt(encryptContext, nonce, base, start, body, count, tag)

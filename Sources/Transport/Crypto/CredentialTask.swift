@@ -9,7 +9,10 @@ package struct CredentialTask: Sendable {
         package let digest: [UInt8]
         package let salt: [UInt8]?
 
-        package init(digest: [UInt8], salt: [UInt8]?) { (self.digest, self.salt) = (digest, salt) }
+        package init(digest: [UInt8], salt: [UInt8]?) {
+            self.digest = digest
+            self.salt = salt
+        }
     }
 
     /// The hashes of a task's inputs, in their order, and random bytes for a token.
@@ -22,7 +25,10 @@ package struct CredentialTask: Sendable {
     package let id: UInt64
     package let inputs: [Input]
 
-    package init(id: UInt64, inputs: [Input]) { (self.id, self.inputs) = (id, inputs) }
+    package init(id: UInt64, inputs: [Input]) {
+        self.id = id
+        self.inputs = inputs
+    }
 
     /// Hashes each input with scrypt (RFC 7914; N = 2^14, r = 8, p = 1), which takes 16 MiB and
     /// some tens of milliseconds.

@@ -9,7 +9,8 @@ package enum SystemClock {
         var monotonic: Instant
         var nanoseconds: Int64
         repeat {
-            (monotonic, nanoseconds) = (instant(), grepvine_wall_time())
+            monotonic = instant()
+            nanoseconds = grepvine_wall_time()
         } while instant().nanoseconds - monotonic.nanoseconds > 20_000_000
         let fraction: Int64 = nanoseconds % 1_000_000 * 65_536 / 1_000_000
         return MonotonicAndWallTime(

@@ -18,7 +18,8 @@ package struct TraceParent: Hashable, Sendable {
             version != 0xFF, version > 0 || fields.count == 4,
             let context = TraceContext(traceHigh: high, traceLow: low, span: span).ifValid
         else { return nil }
-        (self.context, isSampled) = (context, flags & 1 == 1)
+        self.context = context
+        isSampled = flags & 1 == 1
     }
 
     /// Parses at most 16 lowercase hexadecimal digits.

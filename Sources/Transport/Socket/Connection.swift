@@ -199,7 +199,8 @@ package final class Connection {
         tls?.finishSending()
         involvesTLS = false
         if let pipe { pipe.close() } else { grepvine_close(descriptor) }
-        (descriptor, pipe) = (-1, nil)
+        descriptor = -1
+        pipe = nil
     }
 }
 

@@ -24,8 +24,10 @@ package struct MemoryPipe: Sendable {
     private let peerWakeup: Wakeup
 
     package static func pair() throws(SocketError) -> (MemoryPipe, MemoryPipe) {
-        let (forward, back) = (Channel(), Channel())
-        let (first, second) = (try Wakeup(), try Wakeup())
+        let forward = Channel()
+        let back = Channel()
+        let first = try Wakeup()
+        let second = try Wakeup()
         return (
             MemoryPipe(incoming: back, outgoing: forward, wakeup: first, peerWakeup: second),
             MemoryPipe(incoming: forward, outgoing: back, wakeup: second, peerWakeup: first)
@@ -45,9 +47,8 @@ package struct MemoryPipe: Sendable {
         input.append(UnsafeRawBufferPointer(rebasing: incoming.bytes.readable[..<count]))
         incoming.bytes.consume(count)
         incoming.isReaderFull = count == 0 && available > 0
-        let (isClosed, wakesWriter) = (
-            incoming.hasWriterClosed, incoming.isWriterWaiting && count > 0
-        )
+        let isClosed = incoming.hasWriterClosed
+        let wakesWriter = incoming.isWriterWaiting && count > 0
         if wakesWriter { incoming.isWriterWaiting = false }
         incoming.lock.unlock()
         if wakesWriter { peerWakeup.signal() }

@@ -109,7 +109,8 @@ final class TLSStream {
         if let certificate = SSL_get0_peer_certificate(ssl) {
             var expiry = Int64.max
             grepvine_tls_note_expiry(certificate, &expiry)
-            (peerName, peerExpiry) = (TLSContext.commonName(of: certificate), expiry)
+            peerName = TLSContext.commonName(of: certificate)
+            peerExpiry = expiry
         }
         if let requiredName, peerName != requiredName {
             return fail("the certificate's common name is not \"\(requiredName)\"")

@@ -60,7 +60,8 @@ extension Invocation {
         guard let path = arguments[0].text else {
             throw CommandError("the directory name must be UTF-8")
         }
-        let (directory, lifetime) = (CertificateDirectory(path), values[.expires])
+        let directory = CertificateDirectory(path)
+        let lifetime = values[.expires]
         for name in try write(directory, lifetime) {
             console.output.write("\(path)/\(name)\n")
         }

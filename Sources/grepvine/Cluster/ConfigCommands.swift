@@ -28,7 +28,8 @@ extension Command {
                 + " not confirmed it within --timeout; the change stays in effect.",
         ]
     ) { invocation in
-        let (name, value) = ("\(invocation.arguments[0])", "\(invocation.arguments[1])")
+        let name = "\(invocation.arguments[0])"
+        let value = "\(invocation.arguments[1])"
         let rollout = try await invocation.cluster.use { client in
             try await invocation.confirmEviction(setting: name, to: value, client)
             let topology = try await client.change(topology: .set(name: name, value: value))

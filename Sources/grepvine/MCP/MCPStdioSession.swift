@@ -26,7 +26,9 @@ final class MCPStdioSession: Sendable {
     static let maxCalls = 64
 
     init(_ server: MCPServer, _ client: GrepvineClient, output: BufferedOutput) {
-        (self.server, self.client, self.output) = (server, client, output)
+        self.server = server
+        self.client = client
+        self.output = output
     }
 
     /// Handles one message. The reply to a call follows later.
@@ -86,7 +88,8 @@ final class MCPStdioSession: Sendable {
 
     /// Returns the reply to a call; nil if it was cancelled.
     private func run(_ call: MCPCall) async -> MCPReply? {
-        var (call, channel) = (call, RequestChannel(client))
+        var call = call
+        var channel = RequestChannel(client)
         defer { channel.close() }
         var step = call.start(at: SystemClock.instant())
         while !Task.isCancelled {

@@ -15,7 +15,8 @@ extension Command {
         ]
     ) { invocation in
         let plan = try ServePlan(invocation.values, invocation.console)
-        let (base, node) = (plan.base, plan.base.node)
+        let base = plan.base
+        let node = plan.base.node
         let seeds = node.seeds.map { "\($0)" }.joined(separator: ", ")
         invocation.console.output.write(
             """

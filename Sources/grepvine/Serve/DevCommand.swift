@@ -162,7 +162,8 @@ enum DevCluster {
     private static func secureExamples(_ server: GrepvineServer, flags: String, _ directory: String)
         -> [String]
     {
-        let (host, authority) = (server.address.host, "--cacert \(directory)/ca.pem")
+        let host = server.address.host
+        let authority = "--cacert \(directory)/ca.pem"
         var lines = [
             "grepvine status\(flags)", "TOKEN=$(grepvine token create --role read\(flags))",
         ]

@@ -93,7 +93,10 @@ struct ServiceState {
         return notify(["STOPPING=1"] + update(status: "stopping"))
     }
 
-    private mutating func enter(_ new: Phase) { (phase, timeInPhase) = (new, .zero) }
+    private mutating func enter(_ new: Phase) {
+        phase = new
+        timeInPhase = .zero
+    }
 
     private var extending: [String] { timeInPhase <= Self.maxExtension ? [Self.extend] : [] }
 

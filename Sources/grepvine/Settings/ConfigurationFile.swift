@@ -64,9 +64,12 @@ struct ConfigurationFile {
 
     /// Overwrites comments and trailing commas with spaces, so that errors keep their positions.
     static func withoutExtensions(_ file: [UInt8]) -> [UInt8] {
-        var (text, index, isInString) = (file, 0, false)
+        var text = file
+        var index = 0
+        var isInString = false
         // The last byte of the latest token, and the position of a comma that follows a value.
-        var (previous, comma) = ("[" as Unicode.Scalar, Int?.none)
+        var previous = "[" as Unicode.Scalar
+        var comma = Int?.none
         while index < text.count {
             let character = Unicode.Scalar(text[index])
             if !isInString, let end = endOfComment(at: index, in: file) {
@@ -76,7 +79,8 @@ struct ConfigurationFile {
                 if character == "\\" { index += 1 }
                 if let comma, character == "]" || character == "}" { text[comma] = 0x20 }
                 let followsValue = !isInString && !"[{,:".unicodeScalars.contains(previous)
-                (previous, comma) = (character, character == "," && followsValue ? index : nil)
+                previous = character
+                comma = character == "," && followsValue ? index : nil
             }
             index += 1
         }

@@ -42,7 +42,8 @@ enum SpellingSuggestion {
                     current[column] = min(current[column], beforeLast[column - 2] + 1)
                 }
             }
-            (beforeLast, last) = (last, current)
+            beforeLast = last
+            last = current
         }
         return last[right.count]
     }

@@ -33,7 +33,8 @@ struct OTLPEncoder {
     }
 
     private static func write(_ span: GrepvineFinishedSpan, to json: inout JSONWriter) {
-        let (high, low) = (UInt64(span.traceID >> 64), UInt64(truncatingIfNeeded: span.traceID))
+        let high = UInt64(span.traceID >> 64)
+        let low = UInt64(truncatingIfNeeded: span.traceID)
         json.member("traceId", high.hexadecimal + low.hexadecimal)
         json.member("spanId", span.spanID.hexadecimal)
         if let parent = span.parentSpanID { json.member("parentSpanId", parent.hexadecimal) }

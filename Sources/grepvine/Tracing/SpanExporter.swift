@@ -31,7 +31,10 @@ final class SpanExporter: MeteredSpanSink, @unchecked Sendable {
         client = try CollectorClient(settings)
         encoder = OTLPEncoder(resource: settings.resource)
         self.log = log
-        do { (hasWork, hasEnded) = (try Wakeup(), try Wakeup()) } catch {
+        do {
+            hasWork = try Wakeup()
+            hasEnded = try Wakeup()
+        } catch {
             throw CommandError("cannot prepare the export of traces: \(error)")
         }
     }

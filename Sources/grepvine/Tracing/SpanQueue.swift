@@ -33,7 +33,8 @@ struct SpanQueue {
     /// Removes the oldest batches until they fill a request. They occupy the queue until `record`
     /// is called with a final result.
     mutating func takeRequest() -> [GrepvineSpanBatch] {
-        var (count, spans) = (0, 0)
+        var count = 0
+        var spans = 0
         while count < batches.count, spans < Self.requestSize {
             spans += batches[count].count
             count += 1

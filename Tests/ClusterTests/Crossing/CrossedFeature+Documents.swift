@@ -12,12 +12,14 @@ extension CrossedFeature {
         // PUT leaves neither the elements nor the expiry of the value that it replaces.
         for key in try cluster.createGroup("replaced", expiring: true) { try cluster.put(key) }
 
-        let (edited, removed) = (try cluster.createGroup("edited"), try cluster.createGroup("gone"))
+        let edited = try cluster.createGroup("edited")
+        let removed = try cluster.createGroup("gone")
         let stale = Dictionary(uniqueKeysWithValues: try cluster.listOverHTTP())
         for key in edited + removed { try cluster.append(1, to: key) }
         let current = Dictionary(uniqueKeysWithValues: try cluster.listOverHTTP())
         for key in edited + removed {
-            let (old, new) = (try #require(stale[key]), try #require(current[key]))
+            let old = try #require(stale[key])
+            let new = try #require(current[key])
             try cluster.expect(412, "PUT", key: key, header: "If-None-Match: *")
             try cluster.expect(412, "DELETE", key: key, header: "If-Match: \"\(old)\"")
             if edited.contains(key) {
@@ -62,7 +64,8 @@ extension CrossedFeature {
     static let quorumGrep = CrossedFeature(name: "grep at QUORUM", flags: ["--enable-chaos"]) {
         cluster in
         let modified = try cluster.createGroup("modified")
-        let (deleted, replaced) = (try cluster.createGroup("gone"), try cluster.createGroup("new"))
+        let deleted = try cluster.createGroup("gone")
+        let replaced = try cluster.createGroup("new")
         try await cluster.awaitSync()
         // The last node receives these writes late.
         if cluster.nodes.count > 1 {
@@ -83,7 +86,8 @@ extension CrossedFeature {
         cluster.expectAbsent(deleted)
 
         // A match in one element sets the expiry of the whole collection.
-        let (kept, expired) = (try cluster.createGroup("kept"), try cluster.createGroup("expired"))
+        let kept = try cluster.createGroup("kept")
+        let expired = try cluster.createGroup("expired")
         for (keys, ttl) in [(kept, "1d"), (expired, "1ms")] {
             try await cluster.tool(
                 ["grep", cluster.pattern(ofLastIn: keys), "--expire", ttl, "--yes"])

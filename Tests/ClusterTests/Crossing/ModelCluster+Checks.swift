@@ -27,7 +27,8 @@ extension ModelCluster {
 
     /// Checks the elements, length, type and expiry of one key.
     func checkContents(of value: ModelValue, through node: Int = 0) throws {
-        let (key, length) = (value.key, value.elements.count * value.elementLength)
+        let key = value.key
+        let length = value.elements.count * value.elementLength
         let replies = try send(
             [value.readCommand, value.lengthCommand, ["TYPE", key], ["TTL", key]], to: node)
         if let difference = value.difference(from: replies[0]) { fail(key, difference) }
@@ -51,7 +52,8 @@ extension ModelCluster {
 
     private func checkRedisKeys() async throws {
         compare(try send([["KEYS", "*"]])[0].strings, from: "KEYS") { _ in true }
-        var (cursor, scanned) = ("0", Set<String>())
+        var cursor = "0"
+        var scanned = Set<String>()
         repeat {
             let page = try send([["SCAN", cursor, "COUNT", "1000"]])[0]
             try #require(!page.isError, "\(page)")

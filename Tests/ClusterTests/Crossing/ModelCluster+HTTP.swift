@@ -32,7 +32,8 @@ extension ModelCluster {
 
     /// Returns the keys and versions of all pages of a listing.
     func listOverHTTP() throws -> [(key: String, version: String)] {
-        var (listed, query): ([(key: String, version: String)], String?) = ([], "")
+        var listed: [(key: String, version: String)] = []
+        var query: String? = ""
         while let cursor = query {
             let reply = try http("GET", "/v1/keys" + cursor)
             try #require(reply.status == 200, "\(reply.body)")

@@ -56,7 +56,8 @@ extension ModelCluster {
     /// Replaces the last element of a string. Checks that a collection and any expiry are kept.
     func editThroughMCP(_ key: String) throws {
         var value = try #require(model[key])
-        let (old, new) = (Array(value.elements.suffix(1)), newElements(1))
+        let old = Array(value.elements.suffix(1))
+        let new = newElements(1)
         let edit = ["key": key, "old_text": value.lines(old), "new_text": value.lines(new)]
         if value.kind.type == .string { value.elements = value.elements.dropLast() + new }
         if try (mcp("edit", edit) != nil) != (value.kind.type == .string) {

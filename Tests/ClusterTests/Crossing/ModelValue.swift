@@ -118,7 +118,8 @@ struct ModelValue {
     /// Returns how a reply to `readCommand` differs from the model, or nil if it does not.
     func difference(from reply: RESPValue) -> String? {
         if case .error(let message) = reply { return "\(readCommand[0]) failed: \(message)" }
-        let (found, expected) = (rows(in: reply), elements.map(row))
+        let found = rows(in: reply)
+        let expected = elements.map(row)
         if isOrdered ? found == expected : Set(found) == Set(expected) {
             if found.count == expected.count { return nil }
         }

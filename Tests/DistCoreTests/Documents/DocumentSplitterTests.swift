@@ -15,7 +15,8 @@ struct DocumentSplitterTests {
             if flushes { splitter.flush() }
         }
         splitter.finish()
-        var (found, errors): ([String], [String]) = ([], [])
+        var found: [String] = []
+        var errors: [String] = []
         while let batch = splitter.nextBatch() {
             for entry in batch.documents.entries {
                 let bytes = batch.documents.bytes[entry.range]
@@ -110,7 +111,8 @@ struct DocumentSplitterTests {
             #"{ "id" : -10 , "t" : [ true , false , [ 0 ] ] }"#,
         ]
         let alphabet = Array("{}[]\":,\\ \t\0ue.-01".utf8)
-        var (generator, accepted) = (SeededGenerator(seed: 1), 0)
+        var generator = SeededGenerator(seed: 1)
+        var accepted = 0
         for round in 0..<10_000 {
             var text = Array(samples[round % 2].utf8)
             for _ in 0..<round % 3 {

@@ -89,7 +89,10 @@ struct SerializerTests {
             ["\0\0\0\u{2}", "\u{14}\u{1}\u{6}\0", "", "\0"],
         ])
     func nesting(_ parts: [String]) {
-        let (header, opening, closing, innermost) = (parts[0], parts[1], parts[2], parts[3])
+        let header = parts[0]
+        let opening = parts[1]
+        let closing = parts[2]
+        let innermost = parts[3]
         func nested(_ depth: Int) -> Transcoding {
             let start = header + String(repeating: opening, count: depth)
             return transcode(latin1(start + innermost + String(repeating: closing, count: depth)))

@@ -22,12 +22,14 @@ struct GrepAllOwnersTests {
             _ = test.node.withReplica { $0.merge(record, expected: nil, $1) }
         }
         var query = GrepQuery("")
-        (query.options.inverted, query.options.searchesAllOwners) = (true, true)
+        query.options.inverted = true
+        query.options.searchesAllOwners = true
         query.output = .keysWithoutMatch
         let id = RequestID(session: 1, number: 1)
         let coordinator = cluster.nodes[0]
         coordinator.node.handle(.request(.grep(query), id, deadline: nil), at: coordinator.now)
-        var (keys, summary): ([GrepvineKey], GrepSummary?) = ([], nil)
+        var keys: [GrepvineKey] = []
+        var summary: GrepSummary? = nil
         for step in 0..<100 where summary == nil {
             if step < silentSteps {
                 cluster.advance(.milliseconds(100))

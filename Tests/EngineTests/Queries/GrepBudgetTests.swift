@@ -35,7 +35,8 @@ struct GrepBudgetTests {
     func bytes(_ queryLimit: Int?, _ search: (pattern: String, output: GrepQuery.Output)) throws {
         let test = Self.node { if queryLimit == nil { $0.limits.maxSearchBytes = 300_000 } }
         var query = GrepQuery(search.pattern)
-        (query.output, query.maxBytes) = (search.output, queryLimit)
+        query.output = search.output
+        query.maxBytes = queryLimit
         let result = try test.grep(query)
         #expect(result.summary.reasons == [.bytes])
         #expect(!result.summary.isComplete)
@@ -59,7 +60,8 @@ struct GrepBudgetTests {
             #expect(client.call("SET", "k\(number)", text) == "+OK\r\n")
         }
         var query = GrepQuery("needle")
-        (query.maxBytes, query.maxReplyBytes) = (100_000, 2000)
+        query.maxBytes = 100_000
+        query.maxReplyBytes = 2000
         let page = try test.grep(query)
         #expect(!page.hits.isEmpty && page.hits.first?.key != "k1000")
         #expect(page.summary.limitReached && page.summary.reasons == [.bytes])
@@ -87,7 +89,8 @@ struct GrepBudgetTests {
         let snapshot = fixture.snapshot(withIndex: true)
         var query = GrepQuery("word1\\d")
         let all = try SearchFixture.run(query, snapshot).hits
-        (query.limit, query.maxBytes) = (4000, 100_000)
+        query.limit = 4000
+        query.maxBytes = 100_000
         let (hits, last) = try SearchFixture.report(query, snapshot)
         #expect(last.state == .byteLimitReached)
         #expect((1..<200).contains(hits.count))
@@ -263,7 +266,8 @@ struct GrepBudgetTests {
     @Test("a batch counts only if it comes from the owner that was asked (G2)")
     func otherSender() {
         let test = TestNode()
-        let (owner, other) = (NodeID(high: .max, low: 1), NodeID(high: .max, low: 2))
+        let owner = NodeID(high: .max, low: 1)
+        let other = NodeID(high: .max, low: 2)
         let stream = CoordinatedGrep(
             GrepQuery("needle"), shares: [(owner, PartitionSet(Partition.all))],
             now: test.now.instant)

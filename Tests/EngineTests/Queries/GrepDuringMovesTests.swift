@@ -74,7 +74,8 @@ struct GrepDuringMovesTests {
 
     /// Runs the grep to its end. No time passes, so it cannot rely on a timer.
     private func finish(on cluster: ThreeNodeCluster) -> ([GrepvineKey], GrepSummary?) {
-        var (keys, summary): ([GrepvineKey], GrepSummary?) = ([], nil)
+        var keys: [GrepvineKey] = []
+        var summary: GrepSummary? = nil
         for _ in 0..<20 where summary == nil {
             _ = cluster.exchange()
             for test in cluster.nodes {

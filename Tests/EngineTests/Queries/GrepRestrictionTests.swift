@@ -35,7 +35,8 @@ struct GrepRestrictionTests {
         let id = RequestID(session: 1, number: 1)
         let coordinator = cluster.nodes[0]
         coordinator.node.handle(.request(.grep(query), id, deadline: nil), at: coordinator.now)
-        var (hits, summary): ([GrepHit], GrepSummary?) = ([], nil)
+        var hits: [GrepHit] = []
+        var summary: GrepSummary? = nil
         for _ in 0..<100 where summary == nil {
             if cluster.exchange().isEmpty { cluster.advance(.milliseconds(100)) }
             for test in cluster.nodes {
@@ -64,9 +65,8 @@ struct GrepRestrictionTests {
         var query = GrepQuery("v").restricted(to: Self.scope)
         query.limit = 3
         for page in [Self.own[..<3], Self.own[3...]] {
-            let (expected, found) = (
-                try Self.run(query, on: alone), try Self.run(query, on: shared)
-            )
+            let expected = try Self.run(query, on: alone)
+            let found = try Self.run(query, on: shared)
             #expect(found.hits.map(\.key) == Array(page))
             #expect(found.hits == expected.hits)
             #expect(found.summary == expected.summary)

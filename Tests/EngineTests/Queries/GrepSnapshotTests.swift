@@ -13,7 +13,8 @@ struct GrepSnapshotTests {
 
     private func cluster(owners: Int) -> QuorumGrepCluster {
         let test = QuorumGrepCluster(owners: owners) {
-            ($0.limits.maxMemory, $0.limits.searchBatchSize) = (1 << 24, 2)
+            $0.limits.maxMemory = 1 << 24
+            $0.limits.searchBatchSize = 2
         }
         for key in Self.keys { test.store(key, "needle", 1, on: Array([1, 2, 0].prefix(owners))) }
         test.store("large", String(repeating: "x", count: 1 << 20), 1, on: [1])

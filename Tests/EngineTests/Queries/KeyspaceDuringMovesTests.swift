@@ -30,7 +30,8 @@ struct KeyspaceDuringMovesTests {
     @Test("a duplicated reply to phase one of FLUSHALL does not count for phase two")
     func lateReply() {
         let cluster = ThreeNodeCluster(owners: 1)
-        let (test, owner) = (cluster.nodes[0], cluster.nodes[1].node.id)
+        let test = cluster.nodes[0]
+        let owner = cluster.nodes[1].node.id
         cluster.isolated = [1]
         let before = test.node.context.nextID()
         #expect(cluster.call([["FLUSHALL"]]).reply == "")

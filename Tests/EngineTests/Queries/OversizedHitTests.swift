@@ -21,7 +21,8 @@ struct OversizedHitTests {
         var hits = HitList([Self.hit(lines: lines, length: length)])
         let isTruncated = hits.truncateLast(to: 1000)
         let hit = hits[0]
-        let (fits, numbers) = (isTruncated && hits.bytes.count <= 1000, hit.lines.map(\.number))
+        let fits = isTruncated && hits.bytes.count <= 1000
+        let numbers = hit.lines.map(\.number)
         let matches = hit.lines.flatMap(\.matches)
         #expect(fits)
         #expect(numbers == [lines / 2 + 1])

@@ -58,7 +58,8 @@ struct PartitionFanOutTests {
 
     @Test("the choice follows the pinned owner, then the rank, then the cost")
     mutating func preference() {
-        (ranking.local, ranking.cost) = (2, .ofMessages)
+        ranking.local = 2
+        ranking.cost = .ofMessages
         ranking.canServe = { partition, _ in partition.number != 3 }
         ranking.ranks[0] = .unresponsive
         ranking.pinned = (Partition.all[0], a)

@@ -125,7 +125,8 @@ struct PrefixStatisticsTests {
     @Test("no key is counted twice, at whichever step its owner fails", .long)
     func failover() throws {
         let cluster = try Self.cluster(keys: 24_000)
-        let (test, owner) = (cluster.nodes[0], cluster.nodes[1])
+        let test = cluster.nodes[0]
+        let owner = cluster.nodes[1]
         for replies in 0..<4 {
             Self.begin("", on: test)
             let before = owner.metrics.listedRecords
@@ -137,7 +138,8 @@ struct PrefixStatisticsTests {
                 }
             }
             #expect((owner.metrics.listedRecords > before) == (replies > 0))
-            (cluster.delayed, cluster.isolated) = (nil, [1])
+            cluster.delayed = nil
+            cluster.isolated = [1]
             let statistics = try Self.result(of: test) {
                 _ = cluster.exchange()
                 cluster.advance(.milliseconds(100))

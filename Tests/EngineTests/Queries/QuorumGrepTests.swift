@@ -34,7 +34,10 @@ struct QuorumGrepTests {
         let first = test.grep { $0.limit = 1 }
         #expect(first.keys == ["k140"] && first.summary?.reasons == [.unreadable])
         #expect(first.summary?.unreadableValues == 178)
-        let second = test.grep { ($0.limit, $0.cursor) = (1, first.summary?.cursor) }
+        let second = test.grep {
+            $0.limit = 1
+            $0.cursor = first.summary?.cursor
+        }
         #expect(second.keys == ["k280"] && second.summary?.unreadableValues == 119)
     }
 
@@ -57,7 +60,8 @@ struct QuorumGrepTests {
     @Test("a stale hit is withdrawn after a flush or an eviction", arguments: [true, false])
     func removalWithoutTombstone(isFlush: Bool) {
         let test = QuorumGrepCluster {
-            ($0.limits.eviction, $0.limits.maxMemory) = (.s3fifo, 1 << 24)
+            $0.limits.eviction = .s3fifo
+            $0.limits.maxMemory = 1 << 24
         }
         test.store("k", "needle", 1, on: [0, 1, 2])
         let version = QuorumGrepCluster.version(2)
@@ -94,7 +98,10 @@ struct QuorumGrepTests {
             test.store(GrepvineKey(key), old, 1, on: [0, 1, 2])
             test.store(GrepvineKey(key), new, 2, on: [0, 2])
         }
-        let result = test.grep { ($0.output, $0.options.inverted) = (output, isInverted) }
+        let result = test.grep {
+            $0.output = output
+            $0.options.inverted = isInverted
+        }
         #expect(result.keys == (isInverted == (output == .keysWithoutMatch) ? ["b"] : ["a"]))
     }
 
@@ -106,7 +113,10 @@ struct QuorumGrepTests {
         let first = test.grep { $0.limit = 3 }
         #expect(first.isComplete && first.keys == Array(keys[95..<98]))
         #expect(test.metrics.confirmations < 20 && test.metrics.supersededHits == 95)
-        let second = test.grep { ($0.limit, $0.cursor) = (3, first.summary?.cursor) }
+        let second = test.grep {
+            $0.limit = 3
+            $0.cursor = first.summary?.cursor
+        }
         #expect(second.keys == Array(keys[98...]) && second.summary?.cursor == nil)
     }
 

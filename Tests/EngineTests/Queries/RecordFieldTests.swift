@@ -31,10 +31,15 @@ struct RecordFieldTests {
         [false, true])
     func pages(_ level: GrepQuery.Consistency, isReversed: Bool) {
         let ascending = load()
-        var (hits, untimed, cursor) = ([GrepHit](), [Int](), String?.none)
+        var hits = [GrepHit]()
+        var untimed = [Int]()
+        var cursor = String?.none
         repeat {
             let page = test.grep {
-                ($0.timeField, $0.consistency, $0.limit, $0.cursor) = ("t", level, 25, cursor)
+                $0.timeField = "t"
+                $0.consistency = level
+                $0.limit = 25
+                $0.cursor = cursor
                 $0.order = isReversed ? .newestFirst : .oldestFirst
             }
             #expect(page.isComplete)
@@ -51,7 +56,8 @@ struct RecordFieldTests {
     func intervals(_ level: GrepQuery.Consistency) {
         let ascending = load()
         func bound(_ query: inout GrepQuery) {
-            (query.timeField, query.consistency) = ("$.t", level)
+            query.timeField = "$.t"
+            query.consistency = level
             query.filter.notBefore = GrepvineTime(milliseconds: 50_000)
             query.filter.before = GrepvineTime(milliseconds: 65_000)
         }
@@ -71,7 +77,11 @@ struct RecordFieldTests {
         test.store("a", #"{"m":"needle","t":3}"#, 1, on: [0, 1, 2])
         test.store("k", #"{"m":"old needle","t":5}"#, 1, on: [0, 1, 2])
         test.store("k", #"{"m":"new needle",\#(member)}"#, 2, on: [0, 1, 2].filter { $0 != stale })
-        let result = test.grep { ($0.timeField, $0.order, $0.fields) = ("t", .oldestFirst, ["m"]) }
+        let result = test.grep {
+            $0.timeField = "t"
+            $0.order = .oldestFirst
+            $0.fields = ["m"]
+        }
         var expected = [#"{"m":"needle"}"#]
         let hasTime = !member.contains("u")
         if hasTime { expected.insert(#"{"m":"new needle"}"#, at: member.contains("1") ? 0 : 1) }

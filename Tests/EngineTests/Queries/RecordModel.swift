@@ -42,7 +42,8 @@ final class RecordModel {
 
     init(_ level: GrepQuery.Consistency, owners: Int = 3) {
         test = QuorumGrepCluster(owners: owners) {
-            ($0.limits.searchBatchSize, $0.limits.chunkSize) = (64, 512)
+            $0.limits.searchBatchSize = 64
+            $0.limits.chunkSize = 512
         }
         base.consistency = level
     }
@@ -89,16 +90,20 @@ final class RecordModel {
     /// Checks both orders and every grouping, of all time and of one period.
     func checkAll(sourceLocation: SourceLocation = #_sourceLocation) {
         var period = base.filter
-        (period.notBefore, period.before) = (now + .seconds(-70), now + .seconds(-40))
+        period.notBefore = now + .seconds(-70)
+        period.before = now + .seconds(-40)
         for filter in [base.filter, period] {
             for order in [GrepQuery.Order.oldestFirst, .newestFirst] {
                 checkPages(sourceLocation: sourceLocation) {
-                    ($0.filter, $0.order, $0.limit) = (filter, order, 101)
+                    $0.filter = filter
+                    $0.order = order
+                    $0.limit = 101
                 }
             }
             for grouping in Self.groupings {
                 checkCounts(sourceLocation: sourceLocation) {
-                    ($0.filter, $0.grouping) = (filter, grouping)
+                    $0.filter = filter
+                    $0.grouping = grouping
                 }
             }
         }
@@ -118,7 +123,8 @@ final class RecordModel {
             #expect(result.summary?.coversAllPartitions == true, sourceLocation: sourceLocation)
             #expect(result.rows == expected, "\(query.order)", sourceLocation: sourceLocation)
             guard result.rows == expected, !expected.isEmpty else { return }
-            (rest, query.cursor) = (rest.dropFirst(expected.count), result.summary?.cursor)
+            rest = rest.dropFirst(expected.count)
+            query.cursor = result.summary?.cursor
             if let pause { test.cluster.advance(pause) }
         } while query.cursor != nil
         #expect(rest.isEmpty, sourceLocation: sourceLocation)
@@ -164,7 +170,8 @@ final class RecordModel {
             return !document.lines.isEmpty && key.utf8.starts(with: query.keyPrefix)
         }
         let sorted = selected.sorted { left, right in
-            let (first, second) = (left.value.clock, right.value.clock)
+            let first = left.value.clock
+            let second = right.value.clock
             if query.order == .key || first == second { return left.key < right.key }
             return (first < second) == (query.order == .oldestFirst)
         }
@@ -188,7 +195,8 @@ final class RecordModel {
         case .total?: return Array(repeating: "", count: count)
         case .match?: return matches
         case .prefix?:
-            let (bytes, start) = (Array(key.utf8), query.keyPrefix.count)
+            let bytes = Array(key.utf8)
+            let start = query.keyPrefix.count
             let separator = bytes[start...].firstIndex { ":/".utf8.contains($0) }
             let folder = bytes.prefix(separator.map { $0 + 1 } ?? start)
             return Array(repeating: String(decoding: folder, as: UTF8.self), count: count)

@@ -23,7 +23,9 @@ struct RecordQueryTests {
         model.base.order = order
         for limit in [nil, 1, 5] as [Int?] { model.checkPages { $0.limit = limit } }
         model.checkPages(pause: .milliseconds(10)) {
-            ($0.filter.newerThan, $0.filter.olderThan, $0.limit) = (.seconds(25), .seconds(15), 3)
+            $0.filter.newerThan = .seconds(25)
+            $0.filter.olderThan = .seconds(15)
+            $0.limit = 3
         }
     }
 
@@ -78,9 +80,12 @@ struct RecordQueryTests {
         let model = RecordModel(.one, owners: 1)
         model.load(2000, length: 1000)
         if isIndexed { model.buildIndexes() }
-        var (newest, period) = (model.base, model.base)
-        (newest.order, newest.limit) = (.newestFirst, 20)
-        (period.filter.newerThan, period.filter.olderThan) = (.seconds(51), .seconds(50))
+        var newest = model.base
+        var period = model.base
+        newest.order = .newestFirst
+        newest.limit = 20
+        period.filter.newerThan = .seconds(51)
+        period.filter.olderThan = .seconds(50)
         var total = period
         total.grouping = .total
         for query in [newest, period, total] {
@@ -101,17 +106,31 @@ struct RecordQueryTests {
             let elements = numbers.map { Line($0).text }.joined(separator: " ")
             let reply = model.test.cluster.runElsewhere("RPUSH \(key) \(elements)")
             try #require(reply == ":\(numbers.upperBound)\r\n")
-            let hits = model.test.grep { ($0.pattern, $0.keyPrefix) = ("hit", Array(key.utf8)) }
-                .hits
+            let hits = model.test.grep {
+                $0.pattern = "hit"
+                $0.keyPrefix = Array(key.utf8)
+            }
+            .hits
             let clock = try #require(hits.first).version.clock
             let lines = (0..<numbers.upperBound).map { Line($0) }
             model.documents[key] = .init(lines: lines, clock: clock, isCollection: true)
         }
         model.checkAll()
-        for order in Self.orders { model.checkPages { ($0.order, $0.limit) = (order, 13) } }
+        for order in Self.orders {
+            model.checkPages {
+                $0.order = order
+                $0.limit = 13
+            }
+        }
         let age = Duration.milliseconds(25)
-        model.checkCounts { ($0.grouping, $0.filter.newerThan) = (.total, age) }
-        model.checkCounts { ($0.grouping, $0.filter.olderThan) = (.total, age) }
+        model.checkCounts {
+            $0.grouping = .total
+            $0.filter.newerThan = age
+        }
+        model.checkCounts {
+            $0.grouping = .total
+            $0.filter.olderThan = age
+        }
     }
 
     @Test("encoded values are counted by their text, and unreadable ones once", arguments: levels)
@@ -178,7 +197,8 @@ struct RecordQueryTests {
             } else {
                 query.order = .newestFirst
             }
-            let (coordinator, owner) = (test.cluster.nodes[0], test.cluster.nodes[1].node.id)
+            let coordinator = test.cluster.nodes[0]
+            let owner = test.cluster.nodes[1].node.id
             func interrupt(_ step: Int) {
                 guard step == lastStep else { return }
                 test.cluster.isolated = [1]
@@ -197,7 +217,10 @@ struct RecordQueryTests {
         let test = QuorumGrepCluster()
         let value = String(repeating: ".", count: GrepGrouping.maxValueLength + excess)
         test.store("k", "{\"needle\":\"\(value)\"}", 1, on: [0, 1, 2])
-        let result = test.grep { ($0.consistency, $0.grouping) = (level, .jsonPath("$.needle")) }
+        let result = test.grep {
+            $0.consistency = level
+            $0.grouping = .jsonPath("$.needle")
+        }
         let summary = try #require(result.summary)
         let reasons: Set<GrepSummary.IncompleteReason> = excess == 0 ? [] : [.groups]
         #expect(summary.reasons == reasons)

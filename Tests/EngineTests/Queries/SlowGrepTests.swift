@@ -14,14 +14,17 @@ struct SlowGrepTests {
         taking seconds: Int, reportsProgress: Bool, renewsTimeout: Bool, timeout: Duration
     ) -> QuorumGrepCluster.Result {
         let test = QuorumGrepCluster(owners: 1) {
-            ($0.timeouts.grep, $0.timeouts.operation) = (timeout, .seconds(2))
+            $0.timeouts.grep = timeout
+            $0.timeouts.operation = .seconds(2)
         }
         test.store("k", "needle", 1, on: [1])
         let owner = test.cluster.nodes[1]
         let end = owner.now.instant + .seconds(seconds)
-        var (tasks, nextReport) = ([SearchTask](), owner.now.instant)
+        var tasks = [SearchTask]()
+        var nextReport = owner.now.instant
         return test.grep {
-            ($0.consistency, $0.renewsTimeout) = (.one, renewsTimeout)
+            $0.consistency = .one
+            $0.renewsTimeout = renewsTimeout
         } afterSnapshots: {
             for case .search(let task) in owner.effects { tasks.append(task) }
             owner.node.effects = []
@@ -68,7 +71,8 @@ struct SlowGrepTests {
     @Test("idle searches are kept open only while the reader waits", arguments: [false, true])
     func keepalive(_ isReaderWaiting: Bool) {
         let cluster = ThreeNodeCluster()
-        let (test, now) = (cluster.nodes[0], cluster.nodes[0].now.instant)
+        let test = cluster.nodes[0]
+        let now = cluster.nodes[0].now.instant
         let stream = CoordinatedGrep(
             GrepQuery("needle"), shares: [(cluster.nodes[1].node.id, PartitionSet())], now: now)
         stream.add(
@@ -95,11 +99,20 @@ struct SlowGrepTests {
                 }
             }
         }
-        let first = test.grep { ($0.consistency, $0.limit) = (.one, 2) }
+        let first = test.grep {
+            $0.consistency = .one
+            $0.limit = 2
+        }
         #expect(first.isComplete && first.keys == ["a", "b"])
-        let rest = test.grep { ($0.consistency, $0.cursor) = (.one, first.summary?.cursor) }
+        let rest = test.grep {
+            $0.consistency = .one
+            $0.cursor = first.summary?.cursor
+        }
         #expect(rest.isComplete && rest.keys == ["c", "current"])
-        let total = test.grep { ($0.consistency, $0.grouping) = (.one, .total) }
+        let total = test.grep {
+            $0.consistency = .one
+            $0.grouping = .total
+        }
         #expect(total.isComplete && total.summary?.counts.map(\.count) == [4])
         #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
     }

@@ -15,7 +15,8 @@ struct WitnessGrepTests {
     private let test = QuorumGrepCluster(Self.configure)
 
     private static func configure(_ configuration: inout NodeConfiguration) {
-        (configuration.limits.eviction, configuration.limits.maxMemory) = (.s3fifo, 1 << 24)
+        configuration.limits.eviction = .s3fifo
+        configuration.limits.maxMemory = 1 << 24
     }
 
     /// Stores a version of a large value that matches on some nodes, and its witness on others.
@@ -48,7 +49,10 @@ struct WitnessGrepTests {
     }
 
     private func count(at level: GrepQuery.Consistency) -> [Int]? {
-        test.grep { ($0.consistency, $0.grouping) = (level, .total) }.summary?.counts.map(\.count)
+        test.grep {
+            $0.consistency = level
+            $0.grouping = .total
+        }.summary?.counts.map(\.count)
     }
 
     @Test("a grep of a full cache takes one search on each owner that it needs", arguments: levels)
@@ -118,13 +122,15 @@ struct WitnessGrepTests {
         func list() -> QuorumGrepCluster.Result {
             test.grep {
                 $0 = .listingKeys()
-                ($0.consistency, $0.options.searchesAllOwners) = (level, asksAllOwners)
+                $0.consistency = level
+                $0.options.searchesAllOwners = asksAllOwners
             }
         }
         let whole = list()
         #expect(whole.isComplete && whole.keys == ["{a}1", "{a}2"])
         disconnect(1)
-        let (result, isDump) = (list(), level == .quorum && asksAllOwners)
+        let result = list()
+        let isDump = level == .quorum && asksAllOwners
         #expect(result.keys == (isDump ? ["{a}2"] : ["{a}1", "{a}2"]))
         #expect(result.isComplete == !isDump)
     }
@@ -136,7 +142,9 @@ struct WitnessGrepTests {
         func list() -> QuorumGrepCluster.Result {
             test.grep {
                 $0 = GrepQuery("")
-                ($0.target, $0.output, $0.consistency) = (.keys, .keys, .one)
+                $0.target = .keys
+                $0.output = .keys
+                $0.consistency = .one
             }
         }
         let whole = list()
@@ -160,7 +168,8 @@ struct WitnessGrepTests {
         store("{a}1", 2, on: [], witnesses: [0, 2])
         let result = test.grep {
             $0 = .listingKeys()
-            ($0.consistency, $0.options.searchesAllOwners) = (.quorum, true)
+            $0.consistency = .quorum
+            $0.options.searchesAllOwners = true
         }
         #expect(result.isComplete && result.keys == ["{a}1"])
     }

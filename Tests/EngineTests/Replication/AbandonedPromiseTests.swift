@@ -31,7 +31,8 @@ struct AbandonedPromiseTests {
 
     @Test("a restart restores an intent unless it was released or fulfilled")
     func restart() {
-        let (key, ballot) = (Self.key, Self.ballot)
+        let key = Self.key
+        let ballot = Self.ballot
         let higher = GrepvineVersion(clock: ballot.clock, origin: 79)
         let cases: [([MetadataRecord], GrepvineVersion?)] = [
             ([], ballot), ([.released(ballot, key)], nil), ([.released(higher, key)], ballot),

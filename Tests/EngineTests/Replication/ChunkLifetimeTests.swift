@@ -176,7 +176,10 @@ struct ChunkLifetimeTests {
     @Test("eviction makes room among collections and leaves each whole or absent (E1)")
     func eviction() {
         let client = TestRedisClient(
-            TestNode { ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo) })
+            TestNode {
+                $0.limits.maxMemory = 4 << 20
+                $0.limits.eviction = .s3fifo
+            })
         let elements = Array(repeating: String(repeating: "x", count: 10_000), count: 20)
         for key in 0..<60 {
             #expect(client.complete(["RPUSH", "k\(key)"] + elements) == ":20\r\n")
@@ -189,7 +192,10 @@ struct ChunkLifetimeTests {
     @Test("a list that outgrows the memory is evicted and does not block all writes (E1)")
     func growingList() {
         let client = TestRedisClient(
-            TestNode { ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo) })
+            TestNode {
+                $0.limits.maxMemory = 4 << 20
+                $0.limits.eviction = .s3fifo
+            })
         let element = String(repeating: "x", count: 20_000)
         let replies = (0..<400).map { _ in client.complete(["RPUSH", "k", element]) }
         #expect(replies.filter { $0.hasPrefix("-") } == [])

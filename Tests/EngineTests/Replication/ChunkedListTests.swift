@@ -57,7 +57,8 @@ struct ChunkedListTests {
     )
     func sameReplies(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        let (plain, chunked) = (Self.client(chunkSize: 1 << 20), Self.client(chunkSize: 64))
+        let plain = Self.client(chunkSize: 1 << 20)
+        let chunked = Self.client(chunkSize: 64)
         var chunkedRounds = 0
         for number in 0..<1500 {
             // Some commands are sent as a pipeline or a transaction.
@@ -70,7 +71,8 @@ struct ChunkedListTests {
                 bytes += TestRedisClient.command(commands.last!)
             }
             if isTransaction { bytes += TestRedisClient.command(["EXEC"]) }
-            let (expected, found) = (plain.finish(bytes), chunked.finish(bytes))
+            let expected = plain.finish(bytes)
+            let found = chunked.finish(bytes)
             guard expected == found else {
                 Issue.record("\(number): \(commands)\n\(expected)\n\(found)")
                 return

@@ -97,7 +97,8 @@ struct ChunkedTableTests {
         arguments: ["hash", "set", "sorted set", "stream"], [1, 2] as [UInt64])
     func sameReplies(type: String, seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        let (plain, chunked) = (Self.client(chunkSize: 1 << 20), Self.client(chunkSize: 64))
+        let plain = Self.client(chunkSize: 1 << 20)
+        let chunked = Self.client(chunkSize: 64)
         var maxChunks = 0
         for number in 0..<900 {
             // Some commands are sent as a pipeline or a transaction.
@@ -240,7 +241,9 @@ struct ChunkedTableTests {
             command == "SSCAN" ? [$0] : command == "HSCAN" ? [$0, "1"] : ["1", $0]
         }
         _ = client.finish(TestRedisClient.command([add, "all"] + arguments))
-        var (cursor, found, calls) = ("0", Set<String>(), 0)
+        var cursor = "0"
+        var found = Set<String>()
+        var calls = 0
         repeat {
             let lines = client.finish(
                 TestRedisClient.command([command, "all", cursor, "COUNT", "20"])

@@ -172,7 +172,8 @@ struct AppliedSettingsTests {
             configuration: configuration,
             state: PersistedNodeState(id: test.node.id, bootEpoch: 8, topology: test.topology),
             seed: 1, now: test.now)
-        let (applied, evicts) = (node.configuration, node.store.configuration.evicts)
+        let applied = node.configuration
+        let evicts = node.store.configuration.evicts
         #expect(applied.readConsistency == .all && applied.limits.eviction == .noeviction)
         #expect(!evicts)
         let reports = node.context.flags.reports(in: test.topology)

@@ -16,7 +16,8 @@ struct ClusterTimeTests {
         static let epoch = GrepvineTime(milliseconds: 1_767_323_045_000)
 
         init(own: Duration = .zero, others: [Duration]) {
-            (self.own, self.others) = (own, others)
+            self.own = own
+            self.others = others
             time = ClusterTime(at: MonotonicAndWallTime(instant: instant, wall: Self.epoch + own))
             time.members = others.count + 1
         }
@@ -48,7 +49,8 @@ struct ClusterTimeTests {
         /// Pauses the node after it sends its clock requests, so the replies are stale when it
         /// reads them.
         mutating func pause(for span: Duration) {
-            let (sentAt, then) = (instant, trueTime)
+            let sentAt = instant
+            let then = trueTime
             instant = instant + span
             for (number, ahead) in others.enumerated() {
                 time.recordReading(
@@ -111,13 +113,16 @@ struct ClusterTimeTests {
         var member = Member(others: [.zero, .zero])
         member.pass(2)
         let hour = Duration.seconds(3600)
-        (member.own, member.others) = (hour, [hour, hour])
+        member.own = hour
+        member.others = [hour, hour]
         member.pass(5)
         #expect(member.error() == .zero)
-        (member.own, member.others) = (.zero, [.zero, .zero])
+        member.own = .zero
+        member.others = [.zero, .zero]
         member.pass(2)
         #expect(member.error() == .zero, "a brief step of all clocks must not expire keys")
-        (member.own, member.others) = (hour, [hour, hour])
+        member.own = hour
+        member.others = [hour, hour]
         member.pass(15)
         #expect(member.error() == hour)
     }

@@ -81,9 +81,8 @@ struct ClusterTransactionTests {
     @Test("a block whose watched key is written meanwhile publishes only if it commits")
     func abortAfterConflict() {
         let cluster = ThreeNodeCluster()
-        let (subscriber, writer) = (
-            TestRedisClient(cluster.nodes[1]), TestRedisClient(cluster.nodes[2])
-        )
+        let subscriber = TestRedisClient(cluster.nodes[1])
+        let writer = TestRedisClient(cluster.nodes[2])
         _ = subscriber.call("SUBSCRIBE", "c")
         #expect(Self.call(["WATCH", "k"], in: cluster) == "+OK\r\n")
         // The first attempt has run, and waits for the second node's number of subscribers.
@@ -169,7 +168,8 @@ struct ClusterTransactionTests {
             cluster.nodes[0].node.transactions.transactions.values.contains(where: \.isCommitted)
         }
         #expect(cluster.value(of: "a", at: 1) == nil)
-        (cluster.isolated, cluster.delayed) = ([0], nil)
+        cluster.isolated = [0]
+        cluster.delayed = nil
         for node in cluster.nodes[1...] {
             node.node.handle(.linkDown(cluster.nodes[0].node.id), at: node.now)
         }
@@ -206,7 +206,8 @@ struct ClusterTransactionTests {
         let cluster = ThreeNodeCluster()
         _ = cluster.client.call("MSET", "a", "new", "b", "new")
         try Self.step(cluster) { !cluster.nodes[1].node.replica.promises.isEmpty }
-        (cluster.isolated, cluster.delayed) = ([], (0, 1))
+        cluster.isolated = []
+        cluster.delayed = (0, 1)
         let reader = TestRedisClient(cluster.nodes[1])
         #expect(reader.call("GET", "b") == "")
         _ = cluster.exchange()
@@ -219,7 +220,8 @@ struct ClusterTransactionTests {
     func fullNodes() {
         let cluster = ThreeNodeCluster { $0.limits.maxMemory = 4 << 20 }
         let value = String(repeating: "v", count: 50_000)
-        var (number, reply) = (0, "+OK\r\n")
+        var number = 0
+        var reply = "+OK\r\n"
         while reply == "+OK\r\n", number < 100 {
             number += 1
             reply = Self.call(["MSET", "a\(number)", value, "b\(number)", value], in: cluster)
@@ -240,7 +242,8 @@ struct ClusterTransactionTests {
         cluster.delayed = (1, 0)
         _ = cluster.exchange()
         cluster.nodes[0].node.handle(.linkDown(cluster.nodes[2].node.id), at: cluster.nodes[0].now)
-        (cluster.isolated, cluster.delayed) = ([], (0, 1))
+        cluster.isolated = []
+        cluster.delayed = (0, 1)
         _ = cluster.exchange()
         cluster.advance(.milliseconds(10))
         let writer = TestRedisClient(cluster.nodes[1])

@@ -14,9 +14,8 @@ struct CompressedReadTests {
             "GET a", "MGET a b a", "STRLEN a", "GETRANGE b 5 50", "DUMP a", "HGETALL h", "COPY a c",
             "RENAME b d", "APPEND a x", "MGET a c d",
         ].map { $0.split(separator: " ").map(String.init) }
-        let (first, second) = (
-            String(repeating: "ab", count: 99), String(repeating: "c", count: 999)
-        )
+        let first = String(repeating: "ab", count: 99)
+        let second = String(repeating: "c", count: 999)
         let replies = [NodeValueCompression.off, .always].map { mode -> [String] in
             let cluster = ThreeNodeCluster(owners: owners) {
                 $0.limits.valueCompression = mode

@@ -104,7 +104,8 @@ struct ComputeCommandTests {
     @Test("a new placeholder keeps the holder of the old one from storing")
     func successor() throws {
         let cluster = try Self.cluster()
-        let (first, second) = (try send(.placeholder, cluster), try send(.placeholder, cluster))
+        let first = try send(.placeholder, cluster)
+        let second = try send(.placeholder, cluster)
         #expect(try send(.fill(ifVersion: first.version, Self.value), cluster).reply == .null)
         let third = try send(.fill(ifVersion: second.version, nil), cluster)
         #expect(try send(.fill(ifVersion: second.version, Self.value), cluster).reply == .null)
@@ -127,9 +128,8 @@ struct ComputeCommandTests {
     func expiredBase() throws {
         let cluster = try Self.cluster()
         _ = cluster.call([["SET", "plain", "v", "PX", "50"], ["SET", "k", "v", "NX", "PX", "50"]])
-        let (plain, atomic) = (
-            try send(.inspect, on: "plain", cluster), try send(.inspect, cluster)
-        )
+        let plain = try send(.inspect, on: "plain", cluster)
+        let atomic = try send(.inspect, cluster)
         #expect(plain.reply == .integer(50))
         cluster.advance(.milliseconds(60))
         let refused = try send(.fill(ifVersion: plain.version, Self.value), on: "plain", cluster)
@@ -172,7 +172,8 @@ struct ComputeCommandTests {
     @Test("a placeholder and a lease survive the eviction of the values around them", .long)
     func eviction() throws {
         let cluster = try Self.cluster {
-            ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo)
+            $0.limits.maxMemory = 4 << 20
+            $0.limits.eviction = .s3fifo
         }
         cluster.advance(.milliseconds(200))
         try send(Self.acquire, cluster)
@@ -251,7 +252,8 @@ struct ComputeCommandTests {
 
     @Test("a tag keeps its version until it is invalidated, and is no key")
     func tags() throws {
-        let (cluster, tag) = (try Self.cluster(), TagKey.named("t"))
+        let cluster = try Self.cluster()
+        let tag = TagKey.named("t")
         let create = Request.atomic(tag, AtomicCommand(.createTag))
         let created = responses(to: [create, create, create], cluster)
         let first = try #require(entry(.get(tag, .quorum), cluster)).version
@@ -266,7 +268,8 @@ struct ComputeCommandTests {
 
     @Test("no other request writes the key of a tag")
     func reservedTagKeys() throws {
-        let (cluster, tag) = (try Self.cluster(), TagKey.named("t"))
+        let cluster = try Self.cluster()
+        let tag = TagKey.named("t")
         let requests: [Request] = [
             .set(tag, value: [1], .bytes, .never, nil), .set("k", value: [], .tag, .never, nil),
             .delete(tag, nil), .expire(tag, .never, nil), .atomic(tag, AtomicCommand("incr")),

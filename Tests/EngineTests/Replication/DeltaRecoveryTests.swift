@@ -15,8 +15,11 @@ struct DeltaRecoveryTests {
             key: "jobs", version: version(time), contentType: .list, value: Array(text.utf8))
     }
 
-    private static let (older, base, target) = (record(1), record(2), record(5, "another job\n"))
-    private static let (between, newer) = (record(3, "x"), record(8, "y"))
+    private static let older = record(1)
+    private static let base = record(2)
+    private static let target = record(5, "another job\n")
+    private static let between = record(3, "x")
+    private static let newer = record(8, "y")
     private static let gone = DeltaRecovery.Result.write(.tombstone("jobs", version(5)))
     /// The tombstone that also supersedes the result on an owner that is down.
     private static let superseded = DeltaRecovery.Result.write(
@@ -27,7 +30,8 @@ struct DeltaRecoveryTests {
             isDefinite: true, epoch: nil))
 
     private static func commit() throws -> CommitRecord {
-        let (target, base) = (target, base)
+        let target = target
+        let base = base
         let change = ValueDelta(
             target.value.span.bytes, against: base.value.span.bytes, version: base.version,
             overhead: 0)

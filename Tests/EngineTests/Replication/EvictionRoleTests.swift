@@ -78,8 +78,10 @@ struct EvictionRoleTests {
 
     @Test("a report has a key at most three times, and the next report has it again")
     func repeats() throws {
-        let (test, key) = (makeCluster().nodes[0], GrepvineKey("k"))
-        let (known, hash) = (test.node.topology, test.node.store.hash(of: key))
+        let test = makeCluster().nodes[0]
+        let key = GrepvineKey("k")
+        let known = test.node.topology
+        let hash = test.node.store.hash(of: key)
         let topology = try #require(known)
         let buffer = ReadReportBuffer()
         for (reads, size) in [(100, 33), (1, 11)] {
@@ -135,7 +137,8 @@ struct EvictionRoleTests {
         arguments: [false, true])
     func missedWrites(hasPlan: Bool) throws {
         let cluster = makeCluster()
-        let (sender, test) = (cluster.nodes[0].node.id, cluster.nodes[1])
+        let sender = cluster.nodes[0].node.id
+        let test = cluster.nodes[1]
         if hasPlan { try beginPlan(on: test) }
         let header = FrameHeader(kind: PeerMessageKind.behind.rawValue, requestID: 0)
         ReplicaBehindMessage(owner: test.node.id, partitions: PartitionSet([Partition(of: "k")]))

@@ -44,7 +44,8 @@ struct ExpiryChangeTests {
     @Test("a value that FLUSHALL deletes after it was read stays deleted")
     func concurrentFlush() {
         let cluster = ThreeNodeCluster { _ in }
-        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[2]))
+        let coordinator = cluster.nodes[0]
+        let writer = TestRedisClient(cluster.nodes[2])
         #expect(Self.call(["SET", "k", "6"], on: writer, in: cluster) == "+OK\r\n")
         cluster.delayed = (from: 1, to: 0)
         let request = Request.expire("k", .after(.seconds(100)), .all)
@@ -64,7 +65,8 @@ struct ExpiryChangeTests {
     @Test("a stale value below the purge horizon does not replace a newer one")
     func staleBelowHorizon() {
         let cluster = ThreeNodeCluster { _ in }
-        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))
+        let coordinator = cluster.nodes[0]
+        let writer = TestRedisClient(cluster.nodes[1])
         #expect(Self.call(["SET", "k", "6"], on: writer, in: cluster) == "+OK\r\n")
         cluster.isolated = [0]
         #expect(Self.call(["SET", "k", "7"], on: writer, in: cluster) == "+OK\r\n")
@@ -113,7 +115,8 @@ struct ExpiryChangeTests {
     @Test("the write and the expiry both take effect", .long, arguments: cases, [false, true])
     func concurrentWrite(_ example: Case, evicts: Bool) {
         let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
-        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))
+        let coordinator = cluster.nodes[0]
+        let writer = TestRedisClient(cluster.nodes[1])
         #expect(!Self.call(example.create, on: writer, in: cluster).hasPrefix("-"))
         // The change reaches the proposer after the write.
         cluster.recordConflict(on: "k")

@@ -62,14 +62,17 @@ struct FullCacheOperationTests {
         _ = cluster.call([["SET", "k", "v"]])
         _ = cluster.call([["CONSISTENCY", level], ["GET", "k"], ["GET", "a"], ["GET", "b"]])
         var expected = ReadCounts()
-        (expected.hits, expected.misses, expected.sampledMisses) = (1, 2, owners == 3 ? 2 : 0)
+        expected.hits = 1
+        expected.misses = 2
+        expected.sampledMisses = owners == 3 ? 2 : 0
         let counts = cluster.nodes.map { $0.node.recentReads }
         #expect(counts == [expected, ReadCounts(), ReadCounts()])
     }
 
     @Test("reads leave the window after five minutes")
     func window() {
-        var (window, totals) = (ReadWindow(), ReadCounts())
+        var window = ReadWindow()
+        var totals = ReadCounts()
         for second in 0...1000 {
             totals.hits = UInt64(second)
             totals.misses = UInt64(min(second, 700))

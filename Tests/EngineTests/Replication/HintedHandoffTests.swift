@@ -197,7 +197,8 @@ struct HintedHandoffTests {
     @Test("a coordinator stores no hint for its own replica (H1)")
     func ownMiss() {
         let cluster = ThreeNodeCluster()
-        let (test, owner) = (cluster.nodes[0], cluster.nodes[1].node.id)
+        let test = cluster.nodes[0]
+        let owner = cluster.nodes[1].node.id
         let hint = Self.hint("k")
         let write = PendingWrite(
             coordinator: WriteCoordinator(

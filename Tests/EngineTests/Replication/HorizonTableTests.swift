@@ -135,7 +135,8 @@ struct HorizonTableTests {
     @Test("an owner remembers a partial round while it joins the next, also after a restart (T5)")
     func successivePartialRounds() throws {
         let limits = [5, 6].map { clock($0).partialLimit(round: 1) }
-        var (table, restored) = (PurgeHorizonTable(), PurgeHorizonTable())
+        var table = PurgeHorizonTable()
+        var restored = PurgeHorizonTable()
         for limit in limits { table.joinRound(partition, upTo: limit) }
         let record = MetadataRecord.horizon(table.entry(of: partition))
         #expect(MetadataRecord(decoding: record.encoded) == record)

@@ -87,7 +87,8 @@ struct LargeCollectionTests {
     func slowRound(count: Int) {
         // Without the fast path, a small round prepares too.
         let cluster = ThreeNodeCluster { $0.limits.allowsFastPath = false }
-        let (proposer, replica) = (cluster.nodes[0], cluster.nodes[1])
+        let proposer = cluster.nodes[0]
+        let replica = cluster.nodes[1]
         let arguments = ["sadd"] + Self.elements(0..<count, size: 1000)
         let add = QueuedCommand(
             AtomicCommand(arguments.map { Array($0.utf8) }), for: .none,
@@ -96,7 +97,8 @@ struct LargeCollectionTests {
             $0.atomicCommands.proposer.propose(add, on: GrepvineKey("k"), $0.context, $0.replica)
         }
         proposer.node.endBatch()
-        (cluster.isolated, cluster.delayed) = ([2], (1, 0))
+        cluster.isolated = [2]
+        cluster.delayed = (1, 0)
         _ = cluster.exchange()
         replica.advance(.milliseconds(1500))
         #expect((replica.metrics.abandonedPromises > 0) == (count == 1))

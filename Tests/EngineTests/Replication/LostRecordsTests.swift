@@ -78,7 +78,8 @@ struct LostRecordsTests {
             cluster: configuration.cluster, clusterID: NodeID(high: 9, low: 9),
             members: Array(members.prefix(owners)), replicas: 3)
         var state = PersistedNodeState(id: members[0].id, bootEpoch: 2, topology: topology)
-        (state.votes, state.isTopologyVerified) = (RegisterVotes(), true)
+        state.votes = RegisterVotes()
+        state.isTopologyVerified = true
         return Node(
             configuration: configuration, state: state, seed: 1,
             now: MonotonicAndWallTime(instant: .start + .seconds(1), wall: TestNode.start),
@@ -118,9 +119,8 @@ struct LostRecordsTests {
         var node = Self.node(log, owners: 2)
         if restartsAgain {
             log = try Self.log(lost: [2], isMissed: true)
-            (log.checkpoint, log.mayLackUnsyncedRecords) = (
-                node.replica.makeCheckpoint(node.context).checkpoint, false
-            )
+            log.checkpoint = node.replica.makeCheckpoint(node.context).checkpoint
+            log.mayLackUnsyncedRecords = false
             node = Self.node(log, owners: 2)
         }
         if isChunkFound { _ = node.replica.mergeAsSoleOwner(batch: [Self.history[2]], [], .repair) }
@@ -187,9 +187,11 @@ struct LostRecordsTests {
         arguments: [(2, true, false), (2, false, true), (1, true, true)])
     func oldCopy(owners: Int, recovers: Bool, votes: Bool) throws {
         var log = try Self.log(lost: [])
-        (log.isIntact, log.mayLackUnsyncedRecords) = (true, false)
+        log.isIntact = true
+        log.mayLackUnsyncedRecords = false
         let node = Self.node(log, owners: owners, recovers: recovers)
-        let (recovering, hasVotes) = (node.replica.recoveringCount, node.context.votes != nil)
+        let recovering = node.replica.recoveringCount
+        let hasVotes = node.context.votes != nil
         #expect(recovering == (votes ? 0 : Partition.count) && hasVotes == votes)
         // A restart without the flag must go on recovering.
         let isComplete = node.replica.makeCheckpoint(node.context).checkpoint.isComplete

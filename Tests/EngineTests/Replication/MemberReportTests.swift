@@ -101,7 +101,8 @@ struct MemberSettingsTests {
 
     @Test("a new boot at another address cannot connect until the member is suspected (S1)")
     func duplicateHello() {
-        let (test, peer) = (TestNode(), NodeID(high: 2, low: 1))
+        let test = TestNode()
+        let peer = NodeID(high: 2, low: 1)
         func isAccepted(boot: UInt64, at host: String) -> Bool {
             var hello = HandshakeHello(
                 role: .node, cluster: "grepvine", node: peer, bootEpoch: boot, name: "n2")
@@ -173,7 +174,8 @@ struct ProgressMarkerTests {
     @Test("a peer keeps its evidence until the node has given up the old log (D2)")
     func evidence() {
         let markers = ProgressMarkers()
-        let (evidence, current) = (ProgressMarker(boot: 10, sequence: 9), ProgressMarker(boot: 20))
+        let evidence = ProgressMarker(boot: 10, sequence: 9)
+        let current = ProgressMarker(boot: 20)
         markers.record(evidence, of: Self.peer, startedFrom: nil)
         markers.record(current, of: Self.peer, startedFrom: ProgressMarker(boot: 10, sequence: 5))
         #expect(markers.peers[Self.peer] == evidence)

@@ -30,7 +30,8 @@ struct MemoryAllowanceTests {
     @Test("the share falls as clients take memory, but not below its minimum")
     func clients() {
         let test = TestNode {
-            ($0.limits.maxTotalMemory, $0.limits.maxClientMemory) = (128 << 20, 32 << 20)
+            $0.limits.maxTotalMemory = 128 << 20
+            $0.limits.maxClientMemory = 32 << 20
         }
         let shares = [0, 32, 48, 96].map { (mebibytes: Int) in
             test.node.context.budget.hold(mebibytes << 20, for: MemoryHolder(.feeds, session: 9))

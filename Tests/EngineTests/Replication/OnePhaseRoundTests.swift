@@ -115,7 +115,8 @@ struct OnePhaseRoundTests {
 
     @Test("a copy of a refused accept is refused, although the replica has its base by then")
     func refusalIsFinal() {
-        let (proposer, peer) = (cluster.nodes[0].node, cluster.nodes[2])
+        let proposer = cluster.nodes[0].node
+        let peer = cluster.nodes[2]
         func takeFrames() -> [UInt8] {
             var frames: [UInt8] = []
             proposer.peers[peer.node.id]?.outbox.drain { frames = Array($0) }
@@ -149,7 +150,8 @@ struct OnePhaseRoundTests {
         cluster.delayed = (from: 1, to: 0)
         #expect(cluster.call([["INCR", "k"]]).reply == "")
         cluster.nodes[1].node.peers[cluster.nodes[0].node.id]?.outbox.removeAll()
-        (cluster.isolated, cluster.delayed) = ([], nil)
+        cluster.isolated = []
+        cluster.delayed = nil
         run(milliseconds: 600)
         #expect(cluster.client.proceed() == ":1\r\n" && values == ["1", "1", "1"])
         #expect(cluster.nodes[0].metrics.onePhaseConflicts == 0)

@@ -23,7 +23,8 @@ struct PausedCoordinatorTests {
     func recoveredLocks() {
         _ = cluster.call([["MSET", "x", "old", "y", "old"]])
         // The second node grants the locks, but its replies are held back.
-        (cluster.isolated, cluster.delayed) = ([2], (1, 0))
+        cluster.isolated = [2]
+        cluster.delayed = (1, 0)
         _ = cluster.call([["MULTI"], ["GET", "x"], ["SETNX", "y", "new"], ["EXEC"]])
         #expect(cluster.nodes[1].node.replica.promises.isEmpty == false)
 
@@ -34,7 +35,8 @@ struct PausedCoordinatorTests {
 
         cluster.nodes[0].advance(cluster.nodes[1].now.instant - cluster.nodes[0].now.instant)
         _ = cluster.exchange()
-        (cluster.isolated, cluster.delayed) = ([], nil)
+        cluster.isolated = []
+        cluster.delayed = nil
         #expect(run(cluster.nodes[...], until: cluster.client) == "*2\r\n$3\r\nnew\r\n:0\r\n")
     }
 }

@@ -200,7 +200,8 @@ struct PaxosBatchTests {
         "a truncated batch frame is counted as invalid",
         arguments: [71, 113, 114, 115, 116] as [UInt8])
     func truncated(kind: UInt8) {
-        let (test, peer) = (cluster.nodes[0], cluster.nodes[1].node.id)
+        let test = cluster.nodes[0]
+        let peer = cluster.nodes[1].node.id
         for count in 1..<12 {
             let header = FrameHeader(kind: kind, requestID: 0, epoch: 2)
             [UInt8](repeating: UInt8(count), count: count).withUnsafeBytes {

@@ -95,9 +95,8 @@ struct PaxosPromisesTests {
         var promises = PaxosPromises()
         _ = Self.grant(5, to: &promises)
         let reportedAt = (1...24).filter { step in
-            let (now, ballot) = (
-                Self.start + .milliseconds(500) * step, Self.version(5 + UInt64(step))
-            )
+            let now = Self.start + .milliseconds(500) * step
+            let ballot = Self.version(5 + UInt64(step))
             _ = promises.grant(ballot, "key", Self.hash, now: now)
             promises.release(ballot, of: Self.hash)
             return !promises.overdue(since: now - .seconds(1), now: now).keys.isEmpty

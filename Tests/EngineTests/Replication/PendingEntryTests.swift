@@ -40,7 +40,8 @@ struct PendingEntryTests {
         let client = Self.client(entries: 6000, chunkSize: 32 << 10)
         let key = GrepvineKey("s")
         func rootSize() -> Int { client.test.node.replica.valueLength(of: key, Partition(of: key)) }
-        let (size, chunks) = (rootSize(), client.test.chunks)
+        let size = rootSize()
+        let chunks = client.test.chunks
         for _ in 0..<40 { _ = client.finish(TestRedisClient.command(Self.read(150, as: "me"))) }
         #expect(client.complete(["XPENDING", "s", "g"]).hasPrefix("*4\r\n:6000\r\n$3\r\n1-1\r\n"))
         #expect(rootSize() < size + 10_000)
@@ -59,7 +60,8 @@ struct PendingEntryTests {
         func number(_ bound: Int) -> Int { Int.random(in: 1...bound, using: &random) }
         func id() -> String { "\(number(1200))-1" }
         for step in 0..<150 {
-            let (group, consumer) = (number(4) == 1 ? "h" : "g", "worker \(number(3))\t")
+            let group = number(4) == 1 ? "h" : "g"
+            let consumer = "worker \(number(3))\t"
             let start = number(1200)
             let choices = [
                 Self.read(number(400), as: consumer, in: group),

@@ -100,7 +100,8 @@ struct PerKeySequencerTests {
     func deadlines() {
         var sequencer = PerKeySequencer()
         let queueID = PerKeySequencer().queueID(of: 1, "k")
-        let (arrival, later) = (Instant(nanoseconds: 5), Instant(nanoseconds: 9))
+        let arrival = Instant(nanoseconds: 5)
+        let later = Instant(nanoseconds: 9)
         for number: UInt64 in 1...4 {
             _ = sequencer.admit(
                 queueID, .delete("k", nil), RequestID(session: 1, number: number),

@@ -58,7 +58,8 @@ struct PreemptedPromiseTests {
         for test in cluster.nodes[..<2] where closesLinks {
             test.node.handle(.linkDown(stopped), at: test.now)
         }
-        let (unacknowledged, late) = (record("unacknowledged"), record("late"))
+        let unacknowledged = record("unacknowledged")
+        let late = record("late")
         #expect(accept(unacknowledged, at: 0) == .accepted)
         #expect(promise(late.version, at: 1) && promise(late.version, at: 2))
         cluster.advance(.milliseconds(2))
@@ -86,7 +87,8 @@ struct PreemptedPromiseTests {
                 }
             }
         }
-        let (topology, id) = (try #require(cluster.nodes[1].topology), cluster.nodes[1].node.id)
+        let topology = try #require(cluster.nodes[1].topology)
+        let id = cluster.nodes[1].node.id
         cluster.nodes[1].node.replica.partitions.beginRecovery(ofAllIn: topology, as: id)
         #expect(copy() == false, "the proposer may still be running")
         cluster.run(for: cluster.nodes[1].node.context.timeouts.operation)
@@ -108,7 +110,8 @@ struct PreemptedPromiseTests {
         cluster.isolated = [2]
         let stopped = cluster.nodes[2].node.id
         for test in cluster.nodes[..<2] { test.node.handle(.linkDown(stopped), at: test.now) }
-        let (unacknowledged, late) = (record("unacknowledged"), record("late"))
+        let unacknowledged = record("unacknowledged")
+        let late = record("late")
         #expect(accept(unacknowledged, at: 0) == .accepted)
         try recover(unacknowledged, below: late.version)
         #expect(readReply(on: cluster.nodes[1]).isRecovering)
@@ -134,7 +137,8 @@ struct PreemptedPromiseTests {
 
     @Test("after a restart, a replica does not deny a version below a logged promise (W2)")
     func restart() {
-        let (earlier, ballot) = (record("a").version, record("b").version)
+        let earlier = record("a").version
+        let ballot = record("b").version
         let restarted = TestNode()
         let logged = MetadataRecord.promise(ballot, key, transaction: nil).encoded
         let checkpoint = Checkpoint(owner: restarted.node.id, metadataRecords: [logged])

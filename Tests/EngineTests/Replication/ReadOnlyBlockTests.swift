@@ -48,7 +48,8 @@ struct ReadOnlyBlockTests {
     func concurrentWrite(keysExist: Bool) {
         if keysExist { _ = cluster.call([["MSET", "a", "1", "b", "2"]]) }
         // Only the second node answers, and its replies are held back.
-        (cluster.isolated, cluster.delayed) = ([2], (1, 0))
+        cluster.isolated = [2]
+        cluster.delayed = (1, 0)
         _ = send(block, by: cluster.client)
         #expect(finish(cluster.client) == "")
         cluster.isolated = []

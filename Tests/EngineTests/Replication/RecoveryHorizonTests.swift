@@ -11,7 +11,8 @@ struct RecoveryHorizonTests {
         "a copy is complete only with the purge horizon, which may be ahead of the clock (M3, T4)",
         arguments: [(secondsAhead: 0, completes: true), (3600, false)])
     func horizon(secondsAhead: Int, completes: Bool) throws {
-        let (cluster, partition) = (ThreeNodeCluster(), Partition(number: 0))
+        let cluster = ThreeNodeCluster()
+        let partition = Partition(number: 0)
         let limit = HybridTimestamp(TestNode.start + .seconds(secondsAhead))
         for test in cluster.nodes[1...] {
             _ = test.node.withReplica { replica, _ in replica.reset(partition, upTo: limit) }

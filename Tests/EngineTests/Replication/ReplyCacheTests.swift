@@ -87,7 +87,8 @@ struct ReplyCacheTests {
 
     @Test("an accept that finds only a newer plain write counts as held and overwritten (C3)")
     func overwritten() {
-        let (cluster, key) = (ThreeNodeCluster(), GrepvineKey("k"))
+        let cluster = ThreeNodeCluster()
+        let key = GrepvineKey("k")
         let ballot = cluster.nodes[0].node.withReplica { replica, context in
             let ballot = context.clock.nextBallot(at: context.now.wall)
             _ = key.bytes.withUnsafeBytes {

@@ -111,13 +111,13 @@ struct SystemRecordTests {
     @Test("a record survives eviction, and is not limited by max-value-size")
     func eviction() throws {
         let cluster = try Self.cluster {
-            ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo)
+            $0.limits.maxMemory = 4 << 20
+            $0.limits.eviction = .s3fifo
             $0.limits.maxValueSize = 8000
         }
         cluster.advance(.milliseconds(200))
-        let (text, value) = (
-            String(repeating: "s", count: 9000), String(repeating: "v", count: 8000)
-        )
+        let text = String(repeating: "s", count: 9000)
+        let value = String(repeating: "v", count: 8000)
         _ = send([(writing(text), 0)], to: cluster)
         for key in 0..<1500 { _ = cluster.call([["SET", "k\(key)", value]]) }
         #expect(cluster.value(of: "k0", at: 0) == nil && cluster.value(of: "k1499", at: 0) != nil)
@@ -127,7 +127,8 @@ struct SystemRecordTests {
     @Test("a full cluster accepts only the writes that may use its reserve")
     func reserve() throws {
         let cluster = try Self.cluster {
-            ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .noeviction)
+            $0.limits.maxMemory = 4 << 20
+            $0.limits.eviction = .noeviction
         }
         let value = String(repeating: "v", count: 8000)
         try #require(

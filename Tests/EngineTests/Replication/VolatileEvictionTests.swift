@@ -82,9 +82,11 @@ struct VolatileEvictionTests {
 
     @Test("read repair spreads an eviction below the purge horizon, whose notice was lost (R2)")
     func readRepair() throws {
-        let (cluster, key) = (makeCluster(), GrepvineKey("key"))
+        let cluster = makeCluster()
+        let key = GrepvineKey("key")
         cluster.run(for: .milliseconds(300))
-        let (now, partition) = (cluster.nodes[0].now.wall, Partition(of: key))
+        let now = cluster.nodes[0].now.wall
+        let partition = Partition(of: key)
         let limit = HybridTimestamp(now + .milliseconds(-100))
         for test in cluster.nodes { test.node.replica.raiseHorizon(of: partition, to: limit) }
         let version = cluster.nodes[0].node.store.find(key)?.version.afterEviction
@@ -108,7 +110,8 @@ struct VolatileEvictionTests {
 
     @Test("all owners follow the eviction of a value below the purge horizon, and keep it (T4)")
     func belowHorizon() {
-        let (cluster, partition) = (makeCluster(), Partition(of: GrepvineKey("key")))
+        let cluster = makeCluster()
+        let partition = Partition(of: GrepvineKey("key"))
         cluster.run(for: .milliseconds(300))
         let limit = HybridTimestamp(cluster.nodes[0].now.wall + .milliseconds(-100))
         for test in cluster.nodes {

@@ -9,7 +9,8 @@ import Testing
 @Suite("WATCH of a missing key (C9)")
 struct WatchMissingKeyTests {
     private static let blocks = ["MULTI;SET a 2;EXEC", "MULTI;SET b 2;EXEC"]
-    private static let (aborted, executed) = ("*-1\r\n", "*1\r\n+OK\r\n")
+    private static let aborted = "*-1\r\n"
+    private static let executed = "*1\r\n+OK\r\n"
 
     /// Purges the partition of `a` up to a time in the past, as a round of all owners does.
     private static func purge(_ nodes: [TestNode], age: Duration = .zero) {
@@ -41,7 +42,8 @@ struct WatchMissingKeyTests {
     @Test("on a single node, EXEC aborts after tombstone GC has removed the key's last trace")
     func purgedOnSingleNode() {
         let test = TestNode { $0.repair.purgeInterval = .seconds(1) }
-        let (client, other) = (TestRedisClient(test), TestRedisClient(test, id: 10))
+        let client = TestRedisClient(test)
+        let other = TestRedisClient(test, id: 10)
         _ = client.call("WATCH", "a") + other.call("SET", "a", "1") + other.call("DEL", "a")
         test.advance(.seconds(15))
         let tombstones = test.node.store.statistics.tombstones

@@ -56,7 +56,8 @@ struct WitnessTests {
     @Test("a reset of the partition up to an earlier time does not forget an eviction (E1)")
     func evictionSurvivesReset() throws {
         let node = makeCluster().nodes[0].node
-        let (key, clock) = (GrepvineKey("k"), try #require(node.store.find("k")?.clock))
+        let key = GrepvineKey("k")
+        let clock = try #require(node.store.find("k")?.clock)
         node.withReplica { replica, _ in
             key.bytes.withUnsafeBytes {
                 replica.evict($0, replica.store.hash(of: key), upTo: .upperBound(clock))

@@ -134,7 +134,8 @@ struct WriteDeltaTests {
 
     private static func rebuilt(_ item: [UInt8], from base: Record) -> [UInt8]? {
         item.withUnsafeBytes { bytes in
-            var (reader, record) = (BatchFrameReader(bytes), ByteWriter())
+            var reader = BatchFrameReader(bytes)
+            var record = ByteWriter()
             guard let item = DeltaBatchMessage.Item(from: &reader) else { return nil }
             let isValid = withView(base) {
                 item.isBased(on: $0) && item.rebuild(from: $0, into: &record)
@@ -145,7 +146,9 @@ struct WriteDeltaTests {
 
     @Test("a delta is applied only to the version and the bytes that it was computed from")
     func wrongBase() throws {
-        var (record, newer, damaged) = (Self.base, Self.base, Self.base)
+        var record = Self.base
+        var newer = Self.base
+        var damaged = Self.base
         record.value.insert(7, at: 90)
         newer.version = GrepvineVersion(clock: newer.version.clock, origin: 2)
         damaged.value[9] = 0

@@ -130,7 +130,8 @@ struct FullNodeRemovalTests {
         var writes = TransactionWrites(creating: ["a", "b"], size: valueSize)
         writes.admission = admission
         let claim = SpaceClaim(writes, test.node.context)
-        let (id, now) = (test.node.id, test.now.instant)
+        let id = test.node.id
+        let now = test.now.instant
         var reservations = SpaceReservations()
         reservations.record(free: ReplicaSpace(memory: .max, log: freeLog), of: id, now: now)
         let granted = reservations.reserve(claim.need(on: id), on: id, isCurrent: true, now: now)

@@ -108,7 +108,8 @@ struct JobWorkerTests {
         ]
         for (key, value) in values { try set(GrepvineKey(key), value) }
         var query = GrepQuery(target == .unreadableValues ? "" : "needle")
-        (query.target, query.keyPrefix) = (target, Array("e/".utf8))
+        query.target = target
+        query.keyPrefix = Array("e/".utf8)
         _ = try report(.create(.grep(GrepJob(query, .delete)), id: "j"))
         let job = try finish()
         #expect(job.state == .completed && job.repeatedParts == 0)
@@ -229,7 +230,8 @@ struct JobWorkerTests {
 
     @Test("users reach only their own jobs, and cannot claim the parts of the nodes (U1)")
     func visibility() throws {
-        let (owner, other) = (try node.client(Self.team), try node.client(Self.team))
+        let owner = try node.client(Self.team)
+        let other = try node.client(Self.team)
         _ = try report(creation(), by: owner)
         let listed = try [owner, other, node.admin].map { try report(.list, by: $0).jobs.count }
         #expect(listed == [1, 0, 1])
@@ -274,12 +276,19 @@ struct JobWorkerTests {
         }
         let refused = [
             request { _ in }, request { $0 = .listingKeys() }, request { $0.target = .keys },
-            request { ($0.database, $0.keyPrefix) = (1, Array("@db1/".utf8)) },
+            request {
+                $0.database = 1
+                $0.keyPrefix = Array("@db1/".utf8)
+            },
         ]
         for request in refused { #expect(try node.admin.failure(of: .job(request)) == .badPattern) }
         _ = try report(request { $0.keyPrefix = Array("tmp/".utf8) })
         _ = try report(request { $0.filter.jsonPath = "$.age > 3" })
-        _ = try report(request { ($0.target, $0.output) = (.unreadableValues, .keys) })
+        _ = try report(
+            request {
+                $0.target = .unreadableValues
+                $0.output = .keys
+            })
     }
 
     @Test("reading the records of jobs does not count as a client's command")

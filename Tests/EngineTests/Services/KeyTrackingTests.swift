@@ -63,7 +63,8 @@ private final class PollingClient {
                 continue
             }
             #expect(batch.sequence == sequence + 1)
-            (sequence, currentAt) = (batch.sequence, polledAt + batch.currentAt)
+            sequence = batch.sequence
+            currentAt = polledAt + batch.currentAt
             invalidated += batch.keys
             dropAllCount += batch.dropsAll ? 1 : 0
             poll(after: sequence)
@@ -137,7 +138,8 @@ struct KeyTrackingTests {
 
     @Test("creating and invalidating a tag each invalidate its key", arguments: [2, 3])
     func tag(owners: Int) {
-        let (client, key) = (PollingClient(owners: owners), TagKey.named("t"))
+        let client = PollingClient(owners: owners)
+        let key = TagKey.named("t")
         for (earlier, command) in [ComputeCommand.createTag, .invalidateTag].enumerated() {
             #expect(client.read(key) && client.invalidated.count == earlier)
             client.submit(.atomic(key, AtomicCommand(command)))
@@ -231,7 +233,8 @@ struct KeyTrackingTests {
     func fallingShare() {
         let client = PollingClient()
         for key: GrepvineKey in ["a", "b", "c", "d", "e"] { client.read(key) }
-        let (tracker, owner) = (client.cluster.nodes[0].node, client.cluster.nodes[2].node)
+        let tracker = client.cluster.nodes[0].node
+        let owner = client.cluster.nodes[2].node
         #expect(tracker.trackedKeyCount == 5 && owner.trackingTable.count == 5)
         tracker.context.setMemoryShare(1000)
         owner.context.setMemoryShare(0)
@@ -243,7 +246,8 @@ struct KeyTrackingTests {
     func memory() {
         let cluster = ThreeNodeCluster()
         func read(on node: Int, by session: UInt64) -> Int {
-            let (test, id) = (cluster.nodes[node], RequestID(session: session, number: 1))
+            let test = cluster.nodes[node]
+            let id = RequestID(session: session, number: 1)
             let key = GrepvineKey(String(repeating: "k", count: 100))
             test.node.handle(.request(.trackedGet(key), id, deadline: nil), at: test.now)
             _ = cluster.exchange()
@@ -334,12 +338,16 @@ struct KeyTrackingTests {
         let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 9), origin: 8)
         let key = VersionedKey(key: "k", state: KeyState(version: version, exists: true))
         var track = TrackMessage(stream: 1)
-        (track.sequence, track.heartbeat, track.prefixes, track.keys) = (2, 3, [[], [7]], [key])
+        track.sequence = 2
+        track.heartbeat = 3
+        track.prefixes = [[], [7]]
+        track.keys = [key]
         #expect(track.encoded().withUnsafeBytes { TrackMessage(decoding: $0.bytes) } == track)
         #expect(
             track.encoded().dropLast().withUnsafeBytes { TrackMessage(decoding: $0.bytes) } == nil)
         var reply = InvalidateMessage(stream: 1)
-        (reply.heartbeat, reply.confirmed) = (3, PartitionSet([Partition(of: "k")]))
+        reply.heartbeat = 3
+        reply.confirmed = PartitionSet([Partition(of: "k")])
         reply.items = [
             .written("a", version), .removed("b", version), .invalidated(key, cause: version),
         ]

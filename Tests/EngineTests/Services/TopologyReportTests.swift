@@ -79,8 +79,11 @@ struct TopologyReportTests {
         view.candidates = [Self.member(4)]
         #expect(view.report(autoJoin: true).waiting.map(\.admission) == [.automatic])
         #expect(view.report(autoJoin: false).waiting.map(\.admission) == [.manual])
-        var (full, small) = (RebalanceReport(), RebalanceReport())
-        (full.flags, full.dataBytes, small.capacityBytes) = (.isVoter, 1 << 30, 1 << 20)
+        var full = RebalanceReport()
+        var small = RebalanceReport()
+        full.flags = .isVoter
+        full.dataBytes = 1 << 30
+        small.capacityBytes = 1 << 20
         view.reports = [Self.id(1): full, Self.id(4): small]
         let refused = try #require(view.report(autoJoin: true).waiting.first)
         #expect(refused.admission == .refused && refused.reason.hasPrefix("n4 would hold"))

@@ -75,7 +75,8 @@ struct ZoneChangeTests {
     private static func regressions(in epochs: [Topology], by label: (Member) -> String) -> Int {
         Partition.all.count { partition in
             let spreads = epochs.map { spread(of: partition, in: $0, by: label) }
-            let (first, last) = (spreads[0], spreads[spreads.count - 1])
+            let first = spreads[0]
+            let last = spreads[spreads.count - 1]
             return spreads.contains {
                 $0.distinct < min(first.distinct, last.distinct)
                     || $0.most > max(first.most, last.most)
@@ -110,7 +111,10 @@ struct ZoneChangeTests {
         ] as [(String, [UInt16], [UInt16], Int)])
     func source(layout: String, current: [UInt16], target: [UInt16], source: Int) throws {
         var members = Self.members(layout)
-        if members[0].zone == members[4].zone { (members[0].host, members[4].host) = ("h", "h") }
+        if members[0].zone == members[4].zone {
+            members[0].host = "h"
+            members[4].host = "h"
+        }
         func table(_ owners: [UInt16]) throws -> OwnerTable {
             try #require(OwnerTable(uniform: Partition.all.flatMap { _ in owners }))
         }

@@ -99,7 +99,8 @@ struct HTTPAccessTests {
     @Test("before authentication no body is read, and the reason for not being ready is hidden")
     func beforeAuthentication() {
         let test = TestNode {
-            ($0.seeds, $0.expectedNodes) = ([GrepvineAddress(host: "127.0.0.1", port: 1)], 3)
+            $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
+            $0.expectedNodes = 3
             $0.requiresAuthentication = true
         }
         let http = TestHTTPClient(test)

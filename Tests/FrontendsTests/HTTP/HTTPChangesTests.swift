@@ -224,7 +224,8 @@ struct HTTPChangesTests {
         let client = try SecureTestNode().client(Self.team + ["maxrps=1"])
         var query = ChangeQuery()
         query.start = .existing
-        var (request, keys) = (Request.changes(query), [GrepvineKey]())
+        var request = Request.changes(query)
+        var keys = [GrepvineKey]()
         for _ in 0..<4 {
             guard case .changes(let batch) = try client.call(request) else {
                 throw GrepvineError.notApplied(.badRequest, "no batch")

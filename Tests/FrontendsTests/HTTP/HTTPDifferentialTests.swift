@@ -26,7 +26,8 @@ struct HTTPDifferentialTests {
     func damaged() throws {
         var generator = RequestGenerator(seed: 2)
         let inputs = (0..<3000).map { _ in generator.damagedPipeline() }
-        var (accepted, refused) = (0, 0)
+        var accepted = 0
+        var refused = 0
         for (input, expected) in zip(inputs, try Self.h11(inputs)) {
             let parsed = ParsedHTTP(generator.cut(input))
             try #require(
@@ -117,7 +118,8 @@ private struct RequestGenerator {
 
     mutating func cut(_ bytes: [UInt8]) -> [[UInt8]] {
         let maxSize = 1 << number(below: 9)
-        var (parts, rest) = ([[UInt8]](), bytes[...])
+        var parts = [[UInt8]]()
+        var rest = bytes[...]
         while !rest.isEmpty {
             let size = 1 + number(below: maxSize)
             parts.append(Array(rest.prefix(size)))

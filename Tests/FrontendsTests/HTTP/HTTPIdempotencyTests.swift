@@ -78,7 +78,8 @@ struct HTTPIdempotencyTests {
     func limits() {
         let fixture = IngestFixture(
             TestNode {
-                ($0.ingest.maxIdempotentSize, $0.ingest.idempotencyWindow) = (5, .seconds(2))
+                $0.ingest.maxIdempotentSize = 5
+                $0.ingest.idempotencyWindow = .seconds(2)
             })
         #expect(fixture.post("", "{}\n{}\n", key).status == 413 && fixture.keyCount() == 0)
         #expect(fixture.post("", "{}\n{}\n").status == 200)

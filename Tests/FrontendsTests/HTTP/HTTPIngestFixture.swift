@@ -12,7 +12,11 @@ final class IngestFixture {
     let cluster: ThreeNodeCluster?
     var clients: [TestHTTPClient]
 
-    init(_ node: TestNode) { (nodes, cluster, clients) = ([node], nil, [TestHTTPClient(node)]) }
+    init(_ node: TestNode) {
+        nodes = [node]
+        cluster = nil
+        clients = [TestHTTPClient(node)]
+    }
 
     init(owners: Int, _ configure: (inout NodeConfiguration) -> Void = { _ in }) {
         let cluster = ThreeNodeCluster(owners: owners, zones: ["", "", ""], configure)
@@ -21,7 +25,8 @@ final class IngestFixture {
             draft.settings.version = 1
             cluster.install(draft.build())
         }
-        (nodes, self.cluster) = (cluster.nodes, cluster)
+        nodes = cluster.nodes
+        self.cluster = cluster
         clients = nodes.map { TestHTTPClient($0) }
     }
 

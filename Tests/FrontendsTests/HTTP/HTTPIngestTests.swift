@@ -45,7 +45,9 @@ struct HTTPIngestTests {
 
     @Test("text gets one hint as JSON, and is stored once as lines")
     func text() {
-        let (fixture, body, once) = (IngestFixture(owners: 3), "a,b\n\n1,2", ["Idempotency-Key: k"])
+        let fixture = IngestFixture(owners: 3)
+        let body = "a,b\n\n1,2"
+        let once = ["Idempotency-Key: k"]
         let refused = fixture.post("", body)
         #expect(refused.has(422, "format=lines") && !refused.has(422, #""line":3"#))
         for _ in 0..<2 {
@@ -158,10 +160,8 @@ struct HTTPIngestTests {
     @Test("generated keys are unique across nodes and sort by time")
     func generatedKeys() {
         let fixture = IngestFixture(owners: 3)
-        let (first, second) = (
-            fixture.nodes[1].node.ingest.nextKeyStem(fixture.nodes[1].node.context),
-            fixture.nodes[1].node.ingest.nextKeyStem(fixture.nodes[1].node.context)
-        )
+        let first = fixture.nodes[1].node.ingest.nextKeyStem(fixture.nodes[1].node.context)
+        let second = fixture.nodes[1].node.ingest.nextKeyStem(fixture.nodes[1].node.context)
         let other = fixture.nodes[0].node.ingest.nextKeyStem(fixture.nodes[0].node.context)
         #expect(first.lexicographicallyPrecedes(second) && other != first)
         fixture.step()
@@ -175,7 +175,11 @@ struct HTTPIngestTests {
 
     @Test("413 has no Retry-After, and 429 has one")
     func limits() {
-        let fixture = IngestFixture(TestNode { ($0.ingest.maxBodySize, $0.ingest.rate) = (10, 2) })
+        let fixture = IngestFixture(
+            TestNode {
+                $0.ingest.maxBodySize = 10
+                $0.ingest.rate = 2
+            })
         let large = fixture.post("", IngestFixture.lines(0..<2))
         #expect(large.status == 413 && !large.head.contains("retry-after"))
         #expect(fixture.post("", "{}").status == 200)
@@ -230,7 +234,8 @@ struct HTTPIngestTests {
 
     @Test("a header gives the lifetime unless the query does, as for PUT")
     func lifetimeHeader() {
-        let (fixture, headers) = (IngestFixture(TestNode()), ["Grepvine-TTL: 1h"])
+        let fixture = IngestFixture(TestNode())
+        let headers = ["Grepvine-TTL: 1h"]
         #expect(fixture.post("key=id", #"{"id":1}"#, headers).status == 200)
         #expect(fixture.post("key=id&ttl=never", #"{"id":2}"#, headers).status == 200)
         #expect(fixture.stored("1")?.end != nil)

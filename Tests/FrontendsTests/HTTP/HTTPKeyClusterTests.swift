@@ -95,7 +95,8 @@ struct HTTPKeyClusterTests {
     @Test("replies report a missing replica, and a listing fails without a majority")
     func missingReplicas() {
         func disconnect(_ index: Int) {
-            let (first, peer) = (http.cluster.nodes[0], http.cluster.nodes[index].node.id)
+            let first = http.cluster.nodes[0]
+            let peer = http.cluster.nodes[index].node.id
             http.cluster.isolated.insert(index)
             first.node.handle(.linkDown(peer), at: first.now)
         }

@@ -17,7 +17,8 @@ struct HTTPKeyListingTests {
 
     /// Follows the cursors, and returns the sorted names of each page. Base64 has the prefix `=`.
     private func pages(_ query: String) throws -> [[String]] {
-        var (pages, cursor): ([[String]], String?) = ([], "")
+        var pages: [[String]] = []
+        var cursor: String? = ""
         while let text = cursor.take(), pages.count < 100 {
             let body = Array(try #require(http.get("/v1/keys?\(query)&cursor=\(text)").body).utf8)
             var names: [String] = []

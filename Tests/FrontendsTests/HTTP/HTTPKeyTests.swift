@@ -16,7 +16,8 @@ struct HTTPKeyTests {
     private let redis: TestRedisClient
 
     init() {
-        (http, redis) = (TestHTTPClient(test), TestRedisClient(test))
+        http = TestHTTPClient(test)
+        redis = TestRedisClient(test)
     }
 
     @Test(

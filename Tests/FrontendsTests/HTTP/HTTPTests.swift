@@ -163,7 +163,8 @@ struct ParsedHTTP: Equatable {
                 while true {
                     if current == nil {
                         guard let head = try heads.decode(&input) else { break }
-                        (current, body) = (Request(head: head), HTTPBodyDecoder(head.framing))
+                        current = Request(head: head)
+                        body = HTTPBodyDecoder(head.framing)
                     }
                     let content = try body.content(in: &input)
                     current?.body += content

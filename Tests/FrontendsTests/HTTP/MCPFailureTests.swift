@@ -24,7 +24,8 @@ struct MCPFailureTests {
             throw GrepvineError.notApplied(.badRequest, "no call")
         }
         let now = TestNode().now.instant
-        var (step, requests) = (call.start(at: now), [Request]())
+        var step = call.start(at: now)
+        var requests = [Request]()
         for response in responses {
             guard case .send(let request) = step else {
                 throw GrepvineError.notApplied(.badRequest, "too early")
@@ -95,7 +96,8 @@ struct MCPFailureTests {
     func failover() throws {
         let hits = HitList([GrepHit(key: "k", version: Self.version, matchingLines: 1)])
         var summary = GrepSummary()
-        (summary.missing, summary.reasons) = (Array(Partition.all.prefix(3)), [.unreachable])
+        summary.missing = Array(Partition.all.prefix(3))
+        summary.reasons = [.unreachable]
         let (result, requests) = try Self.run(
             "grep", #""pattern":"a","output":"keys""#,
             [

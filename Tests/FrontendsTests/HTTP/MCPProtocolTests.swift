@@ -71,7 +71,8 @@ struct MCPProtocolTests {
 
     @Test("a violation of the protocol gets its JSON-RPC code and its status")
     func violations() throws {
-        let (call, modern) = (Self.request("tools/call"), Self.headers("tools/call"))
+        let call = Self.request("tools/call")
+        let modern = Self.headers("tools/call")
         let ping = #"{"jsonrpc":"2.0","id":1,"method":"ping"}"#
         let rows: [(body: String, headers: [String], status: Int, code: Double?)] = [
             ("{", [], 400, -32700), ("[\(ping)]", [], 400, -32600),

@@ -67,7 +67,8 @@ struct GramTests {
     @Test("an id is found across an escape between long runs of text", arguments: 0..<8)
     func excerpts(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
-        let (head, tail) = (Self.id(&random).prefix(6), Self.id(&random).prefix(6))
+        let head = Self.id(&random).prefix(6)
+        let tail = Self.id(&random).prefix(6)
         let gap = String(repeating: " ", count: 60)
         let value = "\"\(gap)\(head)\u{212a}\\u0031\u{212a}\(tail)\(gap)\""
         let query = GrepQuery("\(head)k1k\(tail)", options: "i")

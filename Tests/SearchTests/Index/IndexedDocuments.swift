@@ -24,7 +24,8 @@ struct IndexedDocuments {
             bytes.append(10)
             bytes += repeatElement(0, count: (8 - bytes.count % 8) % 8)
         }
-        let (records, values) = (records, values)
+        let records = records
+        let values = values
         parts = bytes.withUnsafeBytes { segment in
             var builder = SegmentIndexBuilder(segment, sliceSize: sliceSize)
             for number in documents.indices {

@@ -82,7 +82,8 @@ struct SegmentIndexTests {
         let partitions = PartitionSet(Partition.all.filter { $0.number % 50 == 0 })
         try indexed.withIndex { index in
             let candidates = BlockSet(blockCount: 300, [0..<100, 101..<300])
-            var (range, found) = (1..<250, [IndexedDocument]())
+            var range = 1..<250
+            var found = [IndexedDocument]()
             for (limit, expected) in [(1, [50]), (9, [50, 150, 200])] {
                 index.takeDocuments(
                     from: &range, among: candidates, in: partitions, limit: limit, into: &found)

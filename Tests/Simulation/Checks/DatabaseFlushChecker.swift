@@ -26,7 +26,8 @@ struct DatabaseFlushChecker {
     }
 
     mutating func acknowledgeWrite(of key: Int, at time: Int) {
-        (writes[key].repliedAt, writes[key].hasSucceeded) = (time, true)
+        writes[key].repliedAt = time
+        writes[key].hasSucceeded = true
     }
 
     mutating func beginFlush(of database: Int, at time: Int) -> Int {
@@ -35,7 +36,8 @@ struct DatabaseFlushChecker {
     }
 
     mutating func endFlush(_ flush: Int, hasSucceeded: Bool, at time: Int) {
-        (flushes[flush].repliedAt, flushes[flush].hasSucceeded) = (time, hasSucceeded)
+        flushes[flush].repliedAt = time
+        flushes[flush].hasSucceeded = hasSucceeded
     }
 
     /// Checks the result of a read that was invoked at `time`.

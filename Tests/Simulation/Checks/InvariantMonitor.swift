@@ -35,7 +35,8 @@ final class InvariantMonitor {
     /// - Parameter run: The name of the run in messages, such as "seed 17".
     init(run: String, hasPlantedBug: Bool) {
         Self.enableCostlyChecks
-        (self.run, self.hasPlantedBug) = (run, hasPlantedBug)
+        self.run = run
+        self.hasPlantedBug = hasPlantedBug
     }
 
     var hasEndedRun: Bool { first != nil && !hasPlantedBug }

@@ -17,7 +17,8 @@ struct QuorumGrepChecker {
 
         /// Keeps only the start of the value, because padding follows the words.
         init(_ value: [UInt8], expiry: GrepvineTime?) {
-            (text, self.expiry) = (Array(value.prefix(textLength)), expiry)
+            text = Array(value.prefix(textLength))
+            self.expiry = expiry
         }
     }
 
@@ -101,7 +102,8 @@ struct QuorumGrepChecker {
 
     /// Returns the fault of a change whose value is cut to `textLength`, or nil if it is valid.
     func fault(of change: GrepvineChange) -> String? {
-        let (key, version) = (change.key, change.version)
+        let key = change.key
+        let version = change.version
         func fault(_ truth: String) -> String {
             "delivered \(change.kind) \(key) \(version), \(truth)"
         }

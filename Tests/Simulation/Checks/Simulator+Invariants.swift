@@ -329,7 +329,8 @@ extension Simulator {
     private func chunkMismatch(on machine: SimulatedMachine) -> String? {
         guard let process = machine.process else { return nil }
         let time = process.node.now.wall
-        var (listed, stored): (Set<GrepvineKey>, Set<GrepvineKey>) = ([], [])
+        var listed: Set<GrepvineKey> = []
+        var stored: Set<GrepvineKey> = []
         for partition in Partition.all where process.node.store.digest(of: partition) != .empty {
             _ = process.node.store.scan(in: partition) { view in
                 guard view.isLive(at: time) else { return true }
@@ -378,7 +379,8 @@ extension Simulator {
         guard plan.hasCompression, let process = machine.process else { return }
         let statistics = process.node.store.statistics
         var found = statistics.compression
-        (found.values, found.savedBytes) = (0, 0)
+        found.values = 0
+        found.savedBytes = 0
         _ = process.node.store.scan { view in
             guard view.isCompressed else { return true }
             _ = original(of: view, in: process)

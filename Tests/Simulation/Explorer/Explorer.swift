@@ -74,7 +74,8 @@ package struct Explorer: Sendable {
     /// Removes steps and options from a failed run for as long as it breaks the same guarantee.
     /// Returns the report of the result, with its transcript.
     package func shrink(_ failed: ExplorationReport) -> ExplorationReport {
-        var (best, previous): (Schedule, Schedule?) = (failed.schedule, nil)
+        var best: Schedule = failed.schedule
+        var previous: Schedule? = nil
         func attempt(_ change: (inout Schedule) -> Void) {
             var candidate = best
             change(&candidate)

@@ -30,7 +30,8 @@ struct KeyHistory {
 
     /// Few of the calls with unknown outcomes have taken effect, so the search allows ever more.
     var isSerializable: Bool {
-        let (sightings, isApplied) = (sightings, calls.map { _ in false })
+        let sightings = sightings
+        let isApplied = calls.map { _ in false }
         return (0...calls.count { !$0.isCertain }).contains { allowance in
             var visited: Set<State> = []
             let start = State(isApplied: isApplied, allowance: allowance)
@@ -67,7 +68,8 @@ struct KeyHistory {
         for index in remaining where calls[index].start <= firstEnd {
             let call = calls[index]
             guard call.isCertain || state.allowance > 0, isNext(call, in: state) else { continue }
-            let (kind, key) = (call.operation.kind, call.operation.key)
+            let kind = call.operation.kind
+            let key = call.operation.key
             if sightings[index] == [], [.append, .set, .delete].contains(kind),
                 !unseen.insert(KeyOperation(kind: kind, key: key, node: 0)).inserted
             {

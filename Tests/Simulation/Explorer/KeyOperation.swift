@@ -107,7 +107,9 @@ extension KeyOperation {
 
     /// Returns the request of a call. For `watch` it is the last one.
     func input(_ number: Int, watched: GrepvineVersion) -> Input {
-        let (name, other, letter) = (Self.keys[key], Self.keys[1 - key], Self.letter(number))
+        let name = Self.keys[key]
+        let other = Self.keys[1 - key]
+        let letter = Self.letter(number)
         func command(_ name: String, _ arguments: [UInt8]...) -> ArgumentVector {
             ArgumentVector([Array(name.utf8)] + arguments)
         }
@@ -182,13 +184,15 @@ extension KeyOperation {
     func apply(_ number: Int, watched: ModelValue?, endsEarly: Bool, to values: inout [ModelValue])
         -> ModelReply?
     {
-        let (old, new) = (values[key], ModelValue(letters: Self.letter(number)))
+        let old = values[key]
+        let new = ModelValue(letters: Self.letter(number))
         func get(_ value: ModelValue) -> CommandReply {
             !value.exists ? .null : value.isList ? Self.wrongType : .bytes(value.letters)
         }
         func add(to value: inout ModelValue, isList: Bool) -> CommandReply {
             guard !value.exists || value.isList == isList else { return Self.wrongType }
-            (value.letters, value.isList) = (value.letters + new.letters, isList)
+            value.letters += new.letters
+            value.isList = isList
             return .integer(Int64(value.letters.count))
         }
         switch kind {

@@ -50,7 +50,8 @@ struct RandomScheduler {
         if !Set(kinds).isDisjoint(with: [.mget, .mset, .multi, .watch, .waitAny, .pipeline]) {
             keys = [0, 0, 1]
         }
-        (concurrency, followsRequests) = (random.pick([2, 2, 3, 3, 5]), random.oneIn(2))
+        concurrency = random.pick([2, 2, 3, 3, 5])
+        followsRequests = random.oneIn(2)
         let crashRuns = settings.options.contains(.disks) ? 1 : 100
         let odds: [(Fault, runs: Int, steps: Int)] = [
             (.drop, 4, 15), (.wait, 2, 12), (.timeout, 5, 30),
@@ -75,7 +76,8 @@ struct RandomScheduler {
 
     /// Returns the next step, or nil when the faults should end.
     mutating func next(in run: ScheduleRun) -> Schedule.Step? {
-        let (cluster, frames) = (run.cluster, run.cluster.pending)
+        let cluster = run.cluster
+        let frames = run.cluster.pending
         remainingSteps -= 1
         guard remainingSteps > 0, remainingOperations + run.openCalls > 0 else { return nil }
         for (fault, rarity) in faults where !frames.isEmpty && random.oneIn(rarity) {
@@ -84,7 +86,8 @@ struct RandomScheduler {
             case .drop: return .drop(link, kind)
             case .duplicate:
                 // A late copy of a refused accept is the hard case.
-                let (all, onlyAccepts) = (cluster.repeatable, !random.oneIn(3))
+                let all = cluster.repeatable
+                let onlyAccepts = !random.oneIn(3)
                 let chosen = all.filter { !onlyAccepts || $0.kind == .acceptBatch }
                 guard let (link, kind) = chosen.randomElement(using: &random) else { continue }
                 return .duplicate(link, kind)

@@ -141,7 +141,8 @@ final class ScheduleRun {
             if case .value(let value) = reply { pending.call.watched = value }
             send(pending)
         } else if reply != nil {
-            (pending.call.reply, pending.call.end) = (reply, nextEvent())
+            pending.call.reply = reply
+            pending.call.end = nextEvent()
             pending.call.isCertain = true
             history.calls.append(pending.call)
         }
@@ -159,7 +160,8 @@ final class ScheduleRun {
             guard
                 let (version, value) = cluster.agreedRecord(of: key, known: agreed[index]?.version)
             else { continue }
-            let (get, time) = (KeyOperation(kind: .get, key: index, node: 0), nextEvent())
+            let get = KeyOperation(kind: .get, key: index, node: 0)
+            let time = nextEvent()
             let read = KeyHistory.Call(
                 operation: get, number: 0, start: time, end: time, reply: .value(value),
                 isCertain: true)

@@ -72,7 +72,8 @@ final class SmallCluster {
     }
 
     init(_ schedule: Schedule, plantedBug: NodeConfiguration.PlantedBug?) {
-        (self.schedule, self.plantedBug) = (schedule, plantedBug)
+        self.schedule = schedule
+        self.plantedBug = plantedBug
         let nodes = 0..<schedule.nodes
         let topology = Self.topologies[schedule.nodes - 3][schedule.replicas - 2]
         links = nodes.flatMap { source in
@@ -91,12 +92,14 @@ final class SmallCluster {
 
     /// - Parameter mover: The owner that the topology's plan replaces in the partition of `x`.
     private static func topology(nodes: Int, replicas: Int, mover: Int? = nil) -> Topology? {
-        let (x, y) = (Partition(of: KeyOperation.keys[0]), Partition(of: KeyOperation.keys[1]))
+        let x = Partition(of: KeyOperation.keys[0])
+        let y = Partition(of: KeyOperation.keys[1])
         var rows = Partition.all.map { partition in
             (0..<replicas).map { UInt16(($0 + (partition == y ? 1 : 0)) % nodes) }
         }
         guard let owners = OwnerTable(uniform: rows.flatMap { $0 }) else { return nil }
-        var (rebalance, settings) = (RebalanceState(), ClusterSettings())
+        var rebalance = RebalanceState()
+        var settings = ClusterSettings()
         settings.version = 1
         if let mover {
             rows[Int(x.number)][mover] = UInt16(nodes - 1)
@@ -116,7 +119,8 @@ final class SmallCluster {
 
     private func configuration(of node: Int) -> NodeConfiguration {
         var configuration = NodeConfiguration()
-        (configuration.cluster, configuration.name) = ("explored", Self.members[node].name)
+        configuration.cluster = "explored"
+        configuration.name = Self.members[node].name
         configuration.address = Self.members[node].address
         configuration.seeds = Self.members.prefix(schedule.nodes).map(\.address)
         configuration.replicas = schedule.replicas

@@ -275,7 +275,8 @@ package struct SimulationPlan: Sendable {
         guard random.oneIn(2) else { return addShiftingPartition(&random) }
         let script = TopologyScript(cacheFrom: &random)
         add(script, &random)
-        (replicas, disks) = (3, disks.map { _ in false })
+        replicas = 3
+        disks = disks.map { _ in false }
         guard script.scenario == .damagedCache else { return }
         // A third failure would take the council's majority.
         faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
@@ -287,7 +288,8 @@ package struct SimulationPlan: Sendable {
         guard isDisposable, machineCount > 1 else { return }
         usesWitnesses = !random.oneIn(8)
         guard usesWitnesses else { return }
-        (hasWitnesses, stopsHolder) = (true, random.oneIn(4))
+        hasWitnesses = true
+        stopsHolder = random.oneIn(4)
         coldKeys = Int.random(in: 72...160, using: &random)
         minWitnessLength = random.oneIn(4) ? nil : 16
     }
@@ -296,12 +298,18 @@ package struct SimulationPlan: Sendable {
     /// it needs a single history of topologies.
     private mutating func addShiftingPartition(_ random: inout SeededGenerator) {
         guard !random.oneIn(4) else { return }
-        (splitsCache, topologyScript, hasFollowers, journalMemory) = (true, nil, false, nil)
-        (nodes, replicas, formsUnderFaults) = (random.pick([3, 4, 5, 5, 5, 5]), 3, false)
+        splitsCache = true
+        topologyScript = nil
+        hasFollowers = false
+        journalMemory = nil
+        nodes = random.pick([3, 4, 5, 5, 5, 5])
+        replicas = 3
+        formsUnderFaults = false
         disks = Array(repeating: false, count: nodes)
         skews = disks.map { _ in .milliseconds(Int64.random(in: -100...100, using: &random)) }
         faultSchedules.removeAll { [.partition, .crash, .clock].contains($0.fault) }
-        (maxThinkTime, faultPhaseDuration) = (.milliseconds(120), .seconds(35))
+        maxThinkTime = .milliseconds(120)
+        faultPhaseDuration = .seconds(35)
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -339,7 +347,8 @@ package struct SimulationPlan: Sendable {
     private mutating func addClockRewinds(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 18 << 56)
         guard hasFollowers, isPersistent, random.oneIn(3) else { return }
-        (rewindsClocks, hasLargeClockSkew) = (true, true)
+        rewindsClocks = true
+        hasLargeClockSkew = true
     }
 
     /// Adds slow links, and a departure during which the memory of the other members fills up.
@@ -358,7 +367,8 @@ package struct SimulationPlan: Sendable {
         while script.minMembers < 3 || ![.leave, .remove].contains(script.steps[0]) {
             script = TopologyScript(&random)
         }
-        (fullMemory, replicas) = (384 << 10, 3)
+        fullMemory = 384 << 10
+        replicas = 3
         add(script, &random)
     }
 
@@ -388,9 +398,11 @@ package struct SimulationPlan: Sendable {
     }
 
     private mutating func add(_ script: TopologyScript, _ random: inout SeededGenerator) {
-        (topologyScript, nodes) = (script, script.founders)
+        topologyScript = script
+        nodes = script.founders
         let maxSkew: Int64 = hasLargeClockSkew ? 10_000 : 400
-        (disks, skews) = ([], [])
+        disks = []
+        skews = []
         for _ in 0..<machineCount {
             disks.append(isPersistent || random.oneIn(2))
             skews.append(.milliseconds(Int64.random(in: -maxSkew...maxSkew, using: &random)))
@@ -423,13 +435,20 @@ package struct SimulationPlan: Sendable {
     }
 
     private mutating func addRedisClients(_ random: inout SeededGenerator) {
-        (hasRedisClients, hasLedger, clients) = (true, false, 2)
+        hasRedisClients = true
+        hasLedger = false
+        clients = 2
         nodes = random.oneIn(3) ? 1 : min(nodes, 5)
         switch Int.random(in: 0..<4, using: &random) {
         case 0:
-            (evictingMemory, spillingMemory, isPersistent) = (nil, nil, false)
+            evictingMemory = nil
+            spillingMemory = nil
+            isPersistent = false
             fullMemory = 256 << 10
-        case 1: (evictingMemory, isPersistent, isSynced) = (nil, true, true)
+        case 1:
+            evictingMemory = nil
+            isPersistent = true
+            isSynced = true
         default: break
         }
         disks = disks.prefix(nodes).map { $0 || isPersistent }
@@ -450,7 +469,8 @@ package struct SimulationPlan: Sendable {
         plan.skews = Array(repeating: .zero, count: plan.machineCount)
         plan.hasLargeClockSkew = false
         plan.isEncrypted = false
-        (plan.hasLedger, plan.isPersistent) = (false, isPersistent)
+        plan.hasLedger = false
+        plan.isPersistent = isPersistent
         plan.hintMemory = hintMemory
         plan.evictingMemory = evictingMemory
         plan.spillingMemory = nil

@@ -259,7 +259,8 @@ extension Simulator {
     /// leaves, or nil if the frame is dropped.
     func transmit(_ size: Int, on connection: SimulatedConnection, toCallee: Bool) -> Int64? {
         guard toCallee, network.bandwidth != nil else { return now }
-        let (source, target) = (connection.caller.machine, connection.callee.machine)
+        let source = connection.caller.machine
+        let target = connection.callee.machine
         // Clients can send more than a link carries. A node then drops frames at its outbox.
         if areFaultsEnabled, network.idleTime(from: source, to: target) > now + 2 * Self.second {
             count("frame dropped on a slow link")
@@ -293,7 +294,8 @@ extension Simulator {
             case let owners = topology.owners(of: Partition(of: key)).compactMap(machine(of:)),
             owners.count >= 3
         else { return }
-        let (writer, victim) = (owners[0], owners[1])
+        let writer = owners[0]
+        let victim = owners[1]
         let missesWrite = plan.isPersistent || random.oneIn(2)
         if missesWrite { crash(victim.index) }
         let size = Self.slowBandwidth * Int(plan.operationTimeout.wholeMilliseconds) / 500

@@ -70,7 +70,8 @@ extension Simulator {
 
     /// Runs until the first owner has purged the partition, or for two seconds.
     private func waitForPurge(of partition: Partition) {
-        let (before, end) = (stablePoint(of: partition), now + 2 * Self.second)
+        let before = stablePoint(of: partition)
+        let end = now + 2 * Self.second
         while now < end, stablePoint(of: partition) == before { run(until: now + 1_000_000) }
     }
 

@@ -38,7 +38,8 @@ final class FollowerWorkload {
     /// Disconnects all followers until `resume`. They keep their cursors.
     func suspend() {
         for follower in followers {
-            (follower.isEnabled, follower.nextAbsenceAt) = (false, nil)
+            follower.isEnabled = false
+            follower.nextAbsenceAt = nil
             disconnect(follower, for: 0)
         }
     }
@@ -104,14 +105,16 @@ final class FollowerWorkload {
         let connection = FollowerConnection(
             follower: follower.number, session: simulator.lastSessionID, to: machine,
             isExposedToFaults: !simulator.isFinalPhase)
-        (follower.connection, connections[connection.session]) = (connection, connection)
+        connections[connection.session] = connection
+        follower.connection = connection
         connection.earlierWrites = simulator.acknowledgedWrites
         var query = follower.query
         if let cursor = follower.cursor {
             query.start = .cursor(cursor)
             simulator.count("resumption of a follower")
         } else {
-            (follower.copy, connection.isListing) = (FollowerCopy(), query.start == .existing)
+            follower.copy = FollowerCopy()
+            connection.isListing = query.start == .existing
             follower.machinesWithoutHistory = Set(
                 simulator.machinesInService.filter { !$0.isRecovered }.map(\.index))
         }
@@ -167,7 +170,8 @@ final class FollowerWorkload {
             if disconnects, simulator.random.oneIn(2) { return disconnect(follower, for: delay) }
         }
         guard apply(batch, on: connection) else {
-            (follower.cursor, follower.query.start) = (nil, .existing)
+            follower.cursor = nil
+            follower.query.start = .existing
             return disconnect(follower, for: Simulator.second / 5)
         }
         guard !disconnects else { return disconnect(follower, for: delay) }
@@ -508,9 +512,8 @@ extension FollowerWorkload {
             simulator.acknowledgedWrites.keys)
         for key in keys.sorted() where key.bytes.starts(with: follower.prefix) {
             var final = states[key] ?? FinalKeyState()
-            (final.time, final.mayBeEvicted) = (
-                simulator.wall + simulator.checker.skew, simulator.checker.allowsEviction
-            )
+            final.time = simulator.wall + simulator.checker.skew
+            final.mayBeEvicted = simulator.checker.allowsEviction
             final.mayLoseAbove = mayLoseAbove(key, for: follower)
             if let write = simulator.acknowledgedWrites[key], beganAfterStart(write, of: follower) {
                 final.acknowledged = write.version

@@ -31,8 +31,11 @@ final class SimulatedFollower {
     init(
         number: Int, query: ChangeQuery, maxThinkTime: Int64, maxUptime: Int64, maxAbsence: Int64
     ) {
-        (self.number, self.query, self.maxThinkTime) = (number, query, maxThinkTime)
-        (self.maxUptime, self.maxAbsence) = (maxUptime, maxAbsence)
+        self.number = number
+        self.query = query
+        self.maxThinkTime = maxThinkTime
+        self.maxUptime = maxUptime
+        self.maxAbsence = maxAbsence
     }
 
     var name: String { "f\(number)" }
@@ -53,7 +56,8 @@ final class SimulatedFollower {
             query.grep?.keyPrefix = prefix
         } else {
             query.prefix = prefix
-            (query.includesValues, query.includesExpiries) = (random.oneIn(2), random.oneIn(2))
+            query.includesValues = random.oneIn(2)
+            query.includesExpiries = random.oneIn(2)
         }
         return SimulatedFollower(
             number: number, query: query, maxThinkTime: random.pick([0, 10, 10, 40]) * 1_000_000,
@@ -82,8 +86,10 @@ final class FollowerConnection {
     var waitingSince: Int64?
 
     init(follower: Int, session: UInt64, to machine: SimulatedMachine, isExposedToFaults: Bool) {
-        (self.follower, self.session) = (follower, session)
-        (self.machine, boot) = (machine.index, machine.boot)
+        self.follower = follower
+        self.session = session
+        self.machine = machine.index
+        boot = machine.boot
         self.isExposedToFaults = isExposedToFaults
     }
 }

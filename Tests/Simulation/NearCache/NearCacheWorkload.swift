@@ -107,7 +107,8 @@ final class NearCacheWorkload {
         if simulator.areFaultsEnabled, simulator.random.oneIn(150) {
             simulator.log { "c\(client.client) is paused" }
             simulator.count("pause of a near cache")
-            (client.backlog, delay) = ([], delay * 50)
+            client.backlog = []
+            delay *= 50
         } else if simulator.areFaultsEnabled, simulator.random.oneIn(150), !client.links.isEmpty {
             close(simulator.random.pick(client.links))
         }

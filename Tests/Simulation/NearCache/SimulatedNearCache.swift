@@ -31,7 +31,8 @@ final class SimulatedNearCache {
 
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
     func lookup(_ key: GrepvineKey, at now: Instant) -> StoredEntry?? {
-        let (bytes, hash) = (key.bytes, cache.hash(of: key))
+        let bytes = key.bytes
+        let hash = cache.hash(of: key)
         return cache.lookup(bytes.span.bytes, hash: hash, atLeast: nil, at: now)
     }
 }

@@ -104,7 +104,8 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
         var (newCheckpoint, freed) = node.replica.makeCheckpoint(node.context)
         newCheckpoint.wasSynced = isSynced
         newCheckpoint.machineBootID = machineBootID
-        (checkpoint, mayLackUnsyncedRecords) = (newCheckpoint, false)
+        checkpoint = newCheckpoint
+        mayLackUnsyncedRecords = false
         if !leavesFiles { for serial in freed { files[serial] = nil } }
         node.checkpointWasWritten(newCheckpoint.metadataSequence)
     }
@@ -126,7 +127,8 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
 
     /// Returns the persisted state that a restarting node loads.
     func read(bugs: PlantedBugs) -> PersistedLogContents? {
-        (writtenEnd, syncedEnd) = (nil, nil)
+        writtenEnd = nil
+        syncedEnd = nil
         guard let checkpoint else { return nil }
         files = files.filter { !checkpoint.isObsolete($0.key) && !$0.value.bytes.isEmpty }
         var segments = files.sorted { $0.key < $1.key }.map { serial, file in

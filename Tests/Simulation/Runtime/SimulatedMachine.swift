@@ -127,7 +127,8 @@ final class SimulatedProcess {
     }
 
     func endSlicesAtRandom(seed: UInt64) {
-        var (random, time) = (SeededGenerator(seed: seed), Int64(0))
+        var random = SeededGenerator(seed: seed)
+        var time = Int64(0)
         node.context.slice.clock = {
             if random.oneIn(8) { time += TimeSlice.length }
             return time

@@ -82,7 +82,8 @@ package struct SimulatedNetwork {
     /// Removes all blocks and the limit on bandwidth, and resets all fault probabilities.
     package mutating func heal() {
         blocks = Array(repeating: 0, count: count * count)
-        (conditions, bandwidth) = (Conditions(), nil)
+        conditions = Conditions()
+        bandwidth = nil
     }
 
     /// Decides how a message is delivered. Returns each copy's delay in nanoseconds and whether the

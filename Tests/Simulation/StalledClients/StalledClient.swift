@@ -30,7 +30,9 @@ final class StalledClient {
 
     /// - Parameter length: The number of times that the burst repeats its command.
     init(_ kind: Kind, length: Int, on session: SimulatedRedisSession, resumesAt: Int64) {
-        (self.kind, self.session, self.resumesAt) = (kind, session, resumesAt)
+        self.kind = kind
+        self.session = session
+        self.resumesAt = resumesAt
         budget = ConnectionBudget(session: session.connection.id)
         func text(kibibytes: Int) -> String { String(repeating: "~", count: kibibytes << 10) }
         func repeated(_ command: String...) -> [[String]] {
@@ -45,15 +47,20 @@ final class StalledClient {
         case .subscriber: commands = [["SUBSCRIBE", "news"]]
         case .publisher: commands = repeated("PUBLISH", "news", text(kibibytes: 16))
         case .redisGrep: commands += repeated("GREP", "^~").prefix(4)
-        case .grep: (commands, request) = ([], .grep(GrepQuery("^")))
+        case .grep:
+            commands = []
+            request = .grep(GrepQuery("^"))
         case .follower:
             var query = ChangeQuery()
-            (query.start, query.includesValues) = (.existing, true)
-            (commands, request) = ([], .changes(query))
+            query.start = .existing
+            query.includesValues = true
+            commands = []
+            request = .changes(query)
         }
         var output = IOBuffer()
         for command in commands { output.appendCommand(command.map { Array($0.utf8) }) }
-        (unsent, missingReplies) = (output.bytes[...], commands.count)
+        unsent = output.bytes[...]
+        missingReplies = commands.count
     }
 
     /// Whether the node waits for the client to read or to finish its upload.

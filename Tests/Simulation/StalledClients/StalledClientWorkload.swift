@@ -99,7 +99,8 @@ final class StalledClientWorkload {
                 bytes: budget.bytes(ofSession: client.id) + client.session.connection.memory.shared,
                 progress: client.transferred, isBlocking: client.isBlocking)
         }
-        let (holders, time) = (clients.filter { $0.bytes > 0 }, process.node.now.instant)
+        let holders = clients.filter { $0.bytes > 0 }
+        let time = process.node.now.instant
         let hasEvicted = process.eviction.evict(among: holders, budget, at: time) { victim in
             simulator.count("evicted client")
             if let client = process.stalledClient(victim.session) { close(client, process) }

@@ -8,9 +8,8 @@ extension Simulator {
     /// Runs the fault phase of a plan with a script. The faults end early if the script does;
     /// otherwise the script must finish without them, while the clients keep running.
     func runScript(_ script: TopologyScript) {
-        let (earliest, latest) = (
-            now + 4 * Self.second, now + plan.faultPhaseDuration.wholeNanoseconds
-        )
+        let earliest = now + 4 * Self.second
+        let latest = now + plan.faultPhaseDuration.wholeNanoseconds
         queue.add(.operate, at: now + Int64.random(in: 0...Self.second, using: &random))
         while now < latest, now < earliest || !clusterOperator.steps.isEmpty {
             run(until: now + Self.second / 4)
@@ -94,7 +93,8 @@ extension Simulator {
             return
         case .leaveAgain, .setReplicas, .enableAutomaticRemoval: break
         }
-        (clusterOperator.hasBegunStep, clusterOperator.hasAborted) = (true, false)
+        clusterOperator.hasBegunStep = true
+        clusterOperator.hasAborted = false
         log { "operator begins \(step) with \(clusterOperator.subjects.map(\.name))" }
     }
 
@@ -187,7 +187,8 @@ extension Simulator {
     }
 
     func handleOperatorReply(_ response: Response) {
-        (clusterOperator.awaited, clusterOperator.wasWarnedOfDataLoss) = (nil, false)
+        clusterOperator.awaited = nil
+        clusterOperator.wasWarnedOfDataLoss = false
         guard case .failure(let failure) = response else { return log { "operator ← accepted" } }
         log { "operator ← \(failure)" }
         count("failed request of the operator")
@@ -207,7 +208,8 @@ extension Simulator {
         guard sizes.reduce(0, +) - evictable.reduce(0, +) > limits.reduce(0, +) else { return }
         log { "operator gives up the leave" }
         count("leave refused for lack of space")
-        (clusterOperator.steps, clusterOperator.hasBegunStep) = ([], false)
+        clusterOperator.steps = []
+        clusterOperator.hasBegunStep = false
     }
 }
 
@@ -274,7 +276,8 @@ extension Simulator {
         }
         if clusterOperator.wasWarnedOfDataLoss { count("refused second removal") }
         let delay = Self.removesAutomatically(topology) ? TopologyScript.autoRemoveAfter : .zero
-        (clusterOperator.absentMember, clusterOperator.wasWarnedOfDataLoss) = (nil, false)
+        clusterOperator.absentMember = nil
+        clusterOperator.wasWarnedOfDataLoss = false
         queue.add(.heal(heal), at: now + delay.wholeNanoseconds)
         return false
     }

@@ -22,7 +22,11 @@ struct TopologyHistory {
     mutating func record(_ topology: Topology) -> Bool {
         if let known = byEpoch[topology.epoch] { return known.digest == topology.digest }
         byEpoch[topology.epoch] = topology
-        if topology.epoch > latest?.epoch ?? 0 { (latest, voters, chosen) = (topology, [:], nil) }
+        if topology.epoch > latest?.epoch ?? 0 {
+            latest = topology
+            voters = [:]
+            chosen = nil
+        }
         return true
     }
 
@@ -44,8 +48,10 @@ struct TopologyHistory {
                 $0.key < epoch || $0.key == latest?.epoch || $0.value.council == before.council
             })
         else { return }
-        (byEpoch, latest) = (byEpoch.filter { $0.key < epoch }, before)
-        (voters, chosen) = ([:], nil)
+        byEpoch = byEpoch.filter { $0.key < epoch }
+        latest = before
+        voters = [:]
+        chosen = nil
     }
 
     /// The nodes that have owned a partition in `epoch` or later, each with whether it has given

@@ -66,10 +66,17 @@ package struct TopologyScript: Sendable {
         scenario = random.oneIn(2) ? .mixed : random.pick(fixed)
         switch scenario {
         case .oneToThree:
-            (founders, steps) = (1, random.oneIn(2) ? [.join(2)] : [.join(1), .join(1)])
-        case .threeToOne: (founders, steps) = (3, [.setReplicas(1), .leave, .leave])
-        case .joinThenLeave: (founders, steps) = (3, [.join(1), .leaveAgain])
-        case .leaveThenRejoin: (founders, steps) = (4, [.leave, .rejoin])
+            founders = 1
+            steps = random.oneIn(2) ? [.join(2)] : [.join(1), .join(1)]
+        case .threeToOne:
+            founders = 3
+            steps = [.setReplicas(1), .leave, .leave]
+        case .joinThenLeave:
+            founders = 3
+            steps = [.join(1), .leaveAgain]
+        case .leaveThenRejoin:
+            founders = 4
+            steps = [.leave, .rejoin]
         default:
             founders = random.oneIn(3) ? 3 : 4
             let first = Self.randomStep(canShrink: founders > 3, &random)
@@ -96,11 +103,11 @@ package struct TopologyScript: Sendable {
     init(cacheFrom random: inout SeededGenerator) {
         scenario = random.pick([.redeployedCache, .damagedCache])
         if scenario == .damagedCache {
-            (founders, steps) = (5, [.staleReplicas(2), .loseTwo])
+            founders = 5
+            steps = [.staleReplicas(2), .loseTwo]
         } else {
-            (founders, steps) = (
-                3, random.pick([[.replace, .replace], [.leave, .leave, .join(2)]])
-            )
+            founders = 3
+            steps = random.pick([[.replace, .replace], [.leave, .leave, .join(2)]])
         }
     }
 
@@ -118,7 +125,9 @@ package struct TopologyScript: Sendable {
 
     /// Creates a script with a single join.
     init(founders: Int, joining: Int) {
-        (scenario, self.founders, steps) = (.mixed, founders, [.join(joining)])
+        scenario = .mixed
+        self.founders = founders
+        steps = [.join(joining)]
     }
 
     private static func randomStep(canShrink: Bool, _ random: inout SeededGenerator) -> Step {

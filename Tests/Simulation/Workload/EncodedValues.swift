@@ -60,7 +60,8 @@ enum EncodedValues {
             stream += [length, 0, ~length, 0xff]
             stream += block
         }
-        var (low, high) = (1, 0)
+        var low = 1
+        var high = 0
         for byte in text {
             low += Int(byte)
             high = (high + low) % 65521

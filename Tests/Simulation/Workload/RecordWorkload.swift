@@ -91,7 +91,8 @@ final class RecordWorkload {
         }
         var rows: [String] = []
         for record in sorted {
-            let (number, time) = (record.number, record.time(for: query).wall)
+            let number = record.number
+            let time = record.time(for: query).wall
             if let start = query.filter.notBefore, time < start { continue }
             if let end = query.filter.before, time >= end { continue }
             let digits: [Int] = [number % 4, number % 7]

@@ -64,12 +64,14 @@ struct RedisWorkload {
     init(_ plan: SimulationPlan) {
         var random = SeededGenerator(seed: ~plan.seed)
         let evicts = plan.evictingMemory != nil
-        (allowsEviction, fillsMemory) = (evicts, plan.fullMemory != nil)
+        allowsEviction = evicts
+        fillsMemory = plan.fullMemory != nil
         // With more members, each holds a smaller part of the ballast.
         ballastRows = 0..<(plan.topologyScript == nil ? 8 : 32)
         evictsBallast = plan.evictsBallast
         strings = plan.hasWitnesses ? StaleStringChecker() : nil
-        (changesExpiries, usesDatabases) = (plan.changesExpiries, plan.flushesDatabases)
+        changesExpiries = plan.changesExpiries
+        usesDatabases = plan.flushesDatabases
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
         }
@@ -107,7 +109,8 @@ struct RedisWorkload {
     ) -> RedisOperation {
         let choice = Int.random(in: 0..<10, using: &random)
         guard choice < 6 else { return read(register: register, after: earlier) }
-        let (keys, call) = (Self.registerKeys[register], tick())
+        let keys = Self.registerKeys[register]
+        let call = tick()
         let effect = LinearizabilityChecker.Effect.write(choice == 0 ? nil : call)
         registers[register].begin(call, effect, at: call, after: earlier)
         let purpose = RedisOperation.Purpose.register(register, call: call, effect)

@@ -112,7 +112,8 @@ extension Simulator {
     func request(
         for operation: HistoryChecker.Operation, of client: Int, above minVersion: GrepvineVersion
     ) -> Request {
-        let (key, level) = (operation.key, operation.level)
+        let key = operation.key
+        let level = operation.level
         return switch operation.kind {
         case .get: .get(key, level, atLeast: operation.usesMinVersion ? minVersion : nil)
         case .set(let value, let expiry):
@@ -398,10 +399,12 @@ extension Simulator {
     /// it reports as searched.
     private func checkQuorumGrep(_ grep: ClientCall.Grep, _ summary: GrepSummary, _ call: Int) {
         guard let start = grep.quorumStart else { return }
-        let (history, skew) = (checker.quorumGreps, checker.skew)
+        let history = checker.quorumGreps
+        let skew = checker.skew
         var faults = grep.hits.compactMap { history.fault(of: $0, grep.query, start, skew: skew) }
         count(summary.coversAllPartitions ? "complete grep at QUORUM" : "incomplete grep at QUORUM")
-        let (found, missing) = (Set(grep.hits.map(\.key)), PartitionSet(summary.missing))
+        let found = Set(grep.hits.map(\.key))
+        let missing = PartitionSet(summary.missing)
         let last = summary.limitReached ? grep.hits.last?.key : nil
         for key in start.committed.keys.sorted()
         where !checker.allowsEviction && !found.contains(key) {

@@ -275,7 +275,8 @@ extension Simulator {
         fanOuts[number] = nil
         count(fanOut.write == nil ? "fallback of a direct read" : "fallback of a direct write")
         if let node = chooseNode(for: fanOut.key, of: calls[number].client) {
-            (calls[number].machine, calls[number].boot) = (node.index, node.boot)
+            calls[number].machine = node.index
+            calls[number].boot = node.boot
             calls[number].epoch = min(calls[number].epoch, node.process?.epoch ?? 0)
         }
         log { "c\(calls[number].client) \(number) falls back to n\(calls[number].machine)" }

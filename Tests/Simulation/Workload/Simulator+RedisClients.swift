@@ -71,7 +71,8 @@ extension Simulator {
             }
             return scheduleNextPipeline(of: client)
         }
-        (client.pipeline, client.replyCount) = (pipeline, 0)
+        client.pipeline = pipeline
+        client.replyCount = 0
         client.pipelineCount += 1
         client.repeatCount = 0
         client.hasReachedMember = isStayingMember(machines[session.machine])
@@ -187,7 +188,8 @@ extension Simulator {
         close(session)
         guard !client.pipeline.isEmpty else { return }
         log { "r\(client.number) abandoned" }
-        (client.pipeline, client.hasFailed) = ([], true)
+        client.pipeline = []
+        client.hasFailed = true
         scheduleNextPipeline(of: client)
     }
 }

@@ -8,7 +8,8 @@ import Testing
 struct HitLineCodecTests {
     private static func line(_ generator: inout SeededGenerator) -> GrepHit.Line {
         let length = [0, 1, 5, 127, 128, 400].randomElement(using: &generator)!
-        var (matches, end) = ([Range<Int>](), 0)
+        var matches = [Range<Int>]()
+        var end = 0
         while matches.count < 3, Bool.random(using: &generator), end < length {
             let start = Int.random(in: end...length, using: &generator)
             end = Int.random(in: start...length, using: &generator)

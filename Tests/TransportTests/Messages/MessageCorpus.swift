@@ -112,7 +112,8 @@ enum MessageCorpus {
 
     static let fullQuery: GrepQuery = {
         var query = GrepQuery("naïve")
-        (query.order, query.filter.before) = (.newestFirst, GrepvineTime(milliseconds: 7))
+        query.order = .newestFirst
+        query.filter.before = GrepvineTime(milliseconds: 7)
         query.options.isLiteral = true
         query.options.wholeWords = true
         query.renewsTimeout = true
@@ -135,9 +136,13 @@ enum MessageCorpus {
 
     static func changeQuery(_ start: GrepvineFeedStart) -> ChangeQuery {
         var query = ChangeQuery()
-        (query.start, query.prefix, query.grep) = (start, [0, 255], recentQuery)
-        (query.includesValues, query.includesExpiries) = (start == .existing, start != .existing)
-        (query.maxBatchEvents, query.maxBatchBytes) = (1, 2)
+        query.start = start
+        query.prefix = [0, 255]
+        query.grep = recentQuery
+        query.includesValues = start == .existing
+        query.includesExpiries = start != .existing
+        query.maxBatchEvents = 1
+        query.maxBatchBytes = 2
         return query
     }
 
@@ -162,16 +167,20 @@ enum MessageCorpus {
         var statistics = PrefixStatistics()
         statistics.add([.text: .init(keys: 3, expiringKeys: 2, bytes: .max), .set: .init(keys: 1)])
         statistics.ranking.largest["k"] = .init(amount: 9, count: 1, type: .set)
-        (statistics.missingPartitions, statistics.reasons) = (1024, [.deadline, .stale])
+        statistics.missingPartitions = 1024
+        statistics.reasons = [.deadline, .stale]
         return statistics
     }()
 
     static let recentQuery: GrepQuery = {
         var query = GrepQuery("new")
         query.filter.newerThan = .seconds(90)
-        (query.filter.required, query.filter.excluded) = (["a", "b"], ["c"])
-        (query.options.decodesMatches, query.options.selectsWholeKeys) = (true, true)
-        (query.filter.olderThan, query.grouping) = (.seconds(9), .interval(.seconds(60)))
+        query.filter.required = ["a", "b"]
+        query.filter.excluded = ["c"]
+        query.options.decodesMatches = true
+        query.options.selectsWholeKeys = true
+        query.filter.olderThan = .seconds(9)
+        query.grouping = .interval(.seconds(60))
         return query
     }()
 
@@ -231,38 +240,59 @@ enum MessageCorpus {
             ])
         let address = GrepvineAddress(host: "h", port: 1)
         report.waiting = [.init(name: "n3", address: address, admission: .manual, reason: "off")]
-        (report.obstacles, report.partitionBytes) = (["n2 is dead"], 9)
+        report.obstacles = ["n2 is dead"]
+        report.partitionBytes = 9
         return report
     }()
 
     static let repair: RepairReport = {
         var report = RepairReport()
-        (report.partitions, report.unreachable, report.dirty, report.differing) = (9, 1, 2, 3)
-        (report.recovering, report.running, report.maxTimeSinceInSync) = (4, 2, .seconds(77))
-        (report.hints, report.maxTimeSinceReplicated) = (9, .milliseconds(5))
-        (report.rounds, report.exchanges, report.differences) = (5, 6, 7)
-        (report.applied, report.sentBytes, report.receivedBytes) = (8, .max, 10)
+        report.partitions = 9
+        report.unreachable = 1
+        report.dirty = 2
+        report.differing = 3
+        report.recovering = 4
+        report.running = 2
+        report.maxTimeSinceInSync = .seconds(77)
+        report.hints = 9
+        report.maxTimeSinceReplicated = .milliseconds(5)
+        report.rounds = 5
+        report.exchanges = 6
+        report.differences = 7
+        report.applied = 8
+        report.sentBytes = .max
+        report.receivedBytes = 10
         return report
     }()
 
     static let health: NodeHealth = {
         var health = NodeHealth()
-        (health.problem, health.evictionStart) = ("recovering 3 partitions", 11)
-        (health.keys, health.memory, health.memoryLimit) = (7, 1 << 40, 1 << 41)
-        (health.evictableBytes, health.excessBytes) = (9, 10)
+        health.problem = "recovering 3 partitions"
+        health.evictionStart = 11
+        health.keys = 7
+        health.memory = 1 << 40
+        health.memoryLimit = 1 << 41
+        health.evictableBytes = 9
+        health.excessBytes = 10
         health.evictions = 12
         return health
     }()
 
     static let memberHealth: NodeHealth = {
-        var (report, activity) = (health, NodeActivity())
-        (activity.uptimeMilliseconds, activity.reads) = (1 << 35, 2)
-        (activity.writes, activity.greps) = (3, 4)
+        var report = health
+        var activity = NodeActivity()
+        activity.uptimeMilliseconds = 1 << 35
+        activity.reads = 2
+        activity.writes = 3
+        activity.greps = 4
         report.activity = activity
         report.memoryUses = [MemoryUse("store", 1 << 33), MemoryUse("clients.greps", 0)]
-        (report.storedBytes, report.originalBytes) = (5, 1 << 34)
-        (report.indexedBytes, report.recentReads.hits) = (4, 1 << 40)
-        (report.witnesses, report.witnessedBytes) = (6, 1 << 36)
+        report.storedBytes = 5
+        report.originalBytes = 1 << 34
+        report.indexedBytes = 4
+        report.recentReads.hits = 1 << 40
+        report.witnesses = 6
+        report.witnessedBytes = 1 << 36
         return report
     }()
 
@@ -274,8 +304,10 @@ enum MessageCorpus {
                 peer: "n2", directions: .incoming, faults: faults, remaining: .milliseconds(7)),
         ]
         report.counts.dropped = .max
-        (report.counts.delayed, report.counts.duplicated) = (1, 2)
-        (report.counts.overflowed, report.counts.heldBytes) = (3, 1 << 24)
+        report.counts.delayed = 1
+        report.counts.duplicated = 2
+        report.counts.overflowed = 3
+        report.counts.heldBytes = 1 << 24
         return report
     }()
 
@@ -321,14 +353,19 @@ enum MessageCorpus {
         var summary = GrepSummary()
         summary.missing = [Partition(number: 0), Partition(number: 1023)]
         summary.reasons = [.deadline, .overloaded, .stale, .unreadable, .groups]
-        (summary.counts, summary.ungrouped) = ([GrepCount([0, 255], count: 70_000)], 3)
-        (summary.unreadableValues, summary.untestedValues, summary.unrecognizedValues) = (300, 7, 9)
+        summary.counts = [GrepCount([0, 255], count: 70_000)]
+        summary.ungrouped = 3
+        summary.unreadableValues = 300
+        summary.untestedValues = 7
+        summary.unrecognizedValues = 9
         summary.limitReached = true
         summary.cursor = "AbC-_"
         summary.documentsSearched = 12
         summary.bytesSearched = .max
         var work = SearchStats()
-        (work.blocks, work.candidateBlocks, work.skippedBytes) = (.max, 0, 1 << 40)
+        work.blocks = .max
+        work.candidateBlocks = 0
+        work.skippedBytes = 1 << 40
         summary.nodeStats = [
             NodeSearchStats(node: NodeID(high: 1, low: .max), name: "n1", stats: work),
             NodeSearchStats(node: NodeID(high: 2, low: 0), name: "", stats: SearchStats()),

@@ -18,7 +18,8 @@ private struct TopologyFields {
     var changedAt = [UInt64](repeating: 5, count: Partition.count)
     var staleOwners: Int?
     var hasPlan = true
-    var (target, targetLengths) = (Self.ones, Self.ones)
+    var target = Self.ones
+    var targetLengths = Self.ones
     var origin = Self.zeros
     var originReplicas = 1
     var originWeights: [UInt16] = [100, 100]
@@ -87,7 +88,8 @@ struct TopologyCodecTests {
             { $0.settings.accounts = ["ann": "rules"] },
             { $0.begin(move, of: partition) }, { $0.finishMove(of: partition) }, { $0.rollBack() },
         ]
-        var (topology, digests) = (Self.base, [Self.base.digest])
+        var topology = Self.base
+        var digests = [Self.base.digest]
         for edit in edits {
             var draft = TopologyDraft(topology)
             edit(&draft)
@@ -115,7 +117,10 @@ struct TopologyCodecTests {
             },
             "too few process names": { $0.processes = [""] },
             "a move of no partition": { $0.partition = 1024 },
-            "a move with a single owner": { ($0.partition, $0.destination) = (1, nil) },
+            "a move with a single owner": {
+                $0.partition = 1
+                $0.destination = nil
+            },
             "a move from an owner to itself": { $0.source = $0.destination },
             "as many stale owners as owners": { $0.staleOwners = 1 },
             "a source that is no owner": { $0.source = stranger },

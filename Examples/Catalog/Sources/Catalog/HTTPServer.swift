@@ -22,7 +22,8 @@ struct HTTPServer: Sendable {
         setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
-        (address.sin_port, address.sin_addr.s_addr) = (port.bigEndian, inet_addr("127.0.0.1"))
+        address.sin_port = port.bigEndian
+        address.sin_addr.s_addr = inet_addr("127.0.0.1")
         let result = withUnsafeBytes(of: address) {
             bind(listener, $0.bindMemory(to: sockaddr.self).baseAddress, socklen_t($0.count))
         }
@@ -69,7 +70,8 @@ struct HTTPServer: Sendable {
     }
 
     private static func read(_ connection: Int32) -> Request? {
-        var (received, buffer) = (Data(), [UInt8](repeating: 0, count: 4096))
+        var received = Data()
+        var buffer = [UInt8](repeating: 0, count: 4096)
         while received.count < maxRequestSize {
             let count = recv(connection, &buffer, buffer.count, 0)
             guard count > 0 else { return nil }

@@ -25,9 +25,8 @@ final class Metrics: GrepvineMetricsRecorder {
     }
 
     func makeTimer(_ name: String, labels: [(String, String)]) -> @Sendable (Duration) -> Void {
-        let (sum, count) = (
-            Self.series(name + "_sum", labels), Self.series(name + "_count", labels)
-        )
+        let sum = Self.series(name + "_sum", labels)
+        let count = Self.series(name + "_count", labels)
         return {
             self.add($0 / .seconds(1), to: sum)
             self.add(1, to: count)

@@ -189,7 +189,8 @@ extension GeoSearch {
             case "ANY": isAny = true
             case "STORE" where mayStore, "STOREDIST" where mayStore:
                 guard !reader.isAtEnd else { throw .syntax }
-                (target, storesDistances) = (try reader.bytes(), option == "STOREDIST")
+                target = try reader.bytes()
+                storesDistances = option == "STOREDIST"
             case "STOREDIST" where stores: storesDistances = true
             case "FROMMEMBER" where isGeoSearch: member = try reader.bytes()
             case "FROMLONLAT" where isGeoSearch:
@@ -201,7 +202,8 @@ extension GeoSearch {
                 shape = .circle(radius: try Self.length(radius[...]) * unit)
             case "BYBOX" where isGeoSearch && shapeOption != "BYRADIUS":
                 shapeOption = option
-                let (width, height) = (try reader.bytes()[...], try reader.bytes()[...])
+                let width = try reader.bytes()[...]
+                let height = try reader.bytes()[...]
                 unit = try AtomicCommand.unit(reader.bytes()[...])
                 shape = try .box(
                     width: Self.length(width) * unit, height: Self.length(height) * unit)

@@ -79,7 +79,8 @@ struct GeoPoint: Equatable {
 
     /// Returns the great-circle distance in metres, by the haversine formula.
     func distance(to other: GeoPoint) -> Double {
-        let (first, second) = (Self.radians(latitude), Self.radians(other.latitude))
+        let first = Self.radians(latitude)
+        let second = Self.radians(other.latitude)
         let across = sin((second - first) / 2)
         let along = sin((Self.radians(other.longitude) - Self.radians(longitude)) / 2)
         let half = across * across + cos(first) * cos(second) * along * along
@@ -95,7 +96,8 @@ struct GeoPoint: Equatable {
     ///   - north: The distance to its top.
     func cells(east: Double, north: Double) -> [Range<Double>] {
         // The margin covers rounding, and the distance of a point from the centre of its cell.
-        let (degrees, margin) = (180 / Double.pi, 1e-4)
+        let degrees = 180 / Double.pi
+        let margin = 1e-4
         let height = north / Self.earthRadius * degrees + margin
         let bottom = max(-Self.maxLatitude, latitude - height)
         let top = min(Self.maxLatitude, latitude + height)

@@ -49,7 +49,9 @@ struct HyperLogLog {
 
     private static func tau(_ start: Double) -> Double {
         guard start > 0, start < 1 else { return 0 }
-        var (x, y, z) = (start, 1.0, 1 - start)
+        var x = start
+        var y = 1.0
+        var z = 1 - start
         while true {
             let before = z
             x = x.squareRoot()
@@ -61,7 +63,9 @@ struct HyperLogLog {
 
     private static func sigma(_ start: Double) -> Double {
         guard start < 1 else { return .infinity }
-        var (x, y, z) = (start, 1.0, start)
+        var x = start
+        var y = 1.0
+        var z = start
         while true {
             let before = z
             x *= x
@@ -103,7 +107,8 @@ extension HyperLogLog {
         case 0:
             guard bytes.count == Self.headerSize + Self.registerCount * 6 / 8 else { return nil }
             for index in registers.indices {
-                let (byte, shift) = (Self.headerSize + index * 6 / 8, index * 6 % 8)
+                let byte = Self.headerSize + index * 6 / 8
+                let shift = index * 6 % 8
                 let next = byte + 1 < bytes.count ? Int(bytes[byte + 1]) : 0
                 registers[index] = UInt8((Int(bytes[byte]) | next << 8) >> shift & 63)
             }
@@ -118,9 +123,11 @@ extension HyperLogLog {
         var index = runs.startIndex
         while index < runs.endIndex {
             let code = Int(runs[index])
-            var (value, length) = (UInt8(0), (code & 63) + 1)
+            var value = UInt8(0)
+            var length = (code & 63) + 1
             if code & 0x80 != 0 {
-                (value, length) = (UInt8(code >> 2 & 31) + 1, (code & 3) + 1)
+                value = UInt8(code >> 2 & 31) + 1
+                length = (code & 3) + 1
             } else if code & 0x40 != 0 {
                 index += 1
                 guard index < runs.endIndex else { return false }
@@ -142,7 +149,8 @@ extension HyperLogLog {
         var bytes = Self.magic + [0] + rest
         bytes += [UInt8](repeating: 0, count: Self.registerCount * 6 / 8)
         for (index, value) in registers.enumerated() {
-            let (byte, shift) = (Self.headerSize + index * 6 / 8, index * 6 % 8)
+            let byte = Self.headerSize + index * 6 / 8
+            let shift = index * 6 % 8
             bytes[byte] |= value << shift
             if shift > 2 { bytes[byte + 1] |= value >> (8 - shift) }
         }

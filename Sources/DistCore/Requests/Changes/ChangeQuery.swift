@@ -57,7 +57,10 @@ package struct ChangeBatch: Hashable, Sendable {
         stream: UInt64, events: [ChangeEvent], cursor: String?, isCaughtUp: Bool,
         missingPartitions: Int
     ) {
-        (self.stream, self.events, self.cursor) = (stream, events, cursor)
-        (self.isCaughtUp, self.missingPartitions) = (isCaughtUp, missingPartitions)
+        self.stream = stream
+        self.events = events
+        self.cursor = cursor
+        self.isCaughtUp = isCaughtUp
+        self.missingPartitions = missingPartitions
     }
 }

@@ -33,8 +33,12 @@ public struct GrepvineChange: Hashable, Sendable {
         key: GrepvineKey, version: GrepvineVersion, kind: Kind,
         contentType: GrepvineContentType? = nil, expiry: GrepvineTime? = nil, value: [UInt8]? = nil
     ) {
-        (self.key, self.version, self.kind) = (key, version, kind)
-        (self.contentType, self.expiry, self.value) = (contentType, expiry, value)
+        self.key = key
+        self.version = version
+        self.kind = kind
+        self.contentType = contentType
+        self.expiry = expiry
+        self.value = value
     }
 }
 
@@ -58,6 +62,7 @@ package struct FeedGap: Hashable, Sendable {
     package var partitions: Int
 
     package init(reason: Reason, partitions: Int) {
-        (self.reason, self.partitions) = (reason, partitions)
+        self.reason = reason
+        self.partitions = partitions
     }
 }

@@ -69,5 +69,8 @@ public struct GrepCount: Hashable, Sendable {
     /// `value` as UTF-8, with U+FFFD in place of invalid bytes.
     public var text: String { String(decoding: value, as: UTF8.self) }
 
-    package init(_ value: [UInt8], count: Int) { (self.value, self.count) = (value, count) }
+    package init(_ value: [UInt8], count: Int) {
+        self.value = value
+        self.count = count
+    }
 }

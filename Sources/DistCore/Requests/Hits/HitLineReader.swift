@@ -74,7 +74,8 @@
     mutating func read() -> Int? {
         guard let first = readByte() else { return nil }
         if first < 0x80 { return Int(first) }
-        var (number, shift) = (Int(first & 0x7f), 7)
+        var number = Int(first & 0x7f)
+        var shift = 7
         while shift < 63, let byte = readByte() {
             number |= Int(byte & 0x7f) &<< shift
             if byte < 0x80 { return byte == 0 ? nil : number }

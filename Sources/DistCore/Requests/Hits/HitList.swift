@@ -66,7 +66,8 @@ package struct HitList: Hashable, Sendable {
             lines block: UnsafeRawBufferPointer
         ) {
             var reader = unsafe HitLineReader(block)
-            var (count, length) = (0, 0)
+            var count = 0
+            var length = 0
             while !reader.isAtEnd {
                 guard let line = reader.next() else { return nil }
                 count += 1
@@ -80,8 +81,11 @@ package struct HitList: Hashable, Sendable {
             _ version: GrepvineVersion, _ totals: Totals, _ start: Int, _ keyLength: Int,
             _ blockLength: Int, lines: (count: Int, textLength: Int)
         ) {
-            (self.version, self.totals) = (version, totals)
-            (self.start, self.keyLength, self.blockLength) = (start, keyLength, blockLength)
+            self.version = version
+            self.totals = totals
+            self.start = start
+            self.keyLength = keyLength
+            self.blockLength = blockLength
             (lineCount, textLength) = lines
         }
     }
@@ -102,7 +106,8 @@ package struct HitList: Hashable, Sendable {
     }
 
     init(entries: [Entry], bytes: [UInt8]) {
-        (self.entries, self.bytes) = (entries, bytes)
+        self.entries = entries
+        self.bytes = bytes
         size = entries.reduce(0) { $0 + $1.size }
     }
 
@@ -235,7 +240,8 @@ package struct HitList: Hashable, Sendable {
     package func compare(
         at index: Int, with otherIndex: Int, of other: borrowing HitList, in order: GrepQuery.Order
     ) -> Int {
-        let (left, right) = (entries[index], other.entries[otherIndex])
+        let left = entries[index]
+        let right = other.entries[otherIndex]
         let ranks = (left.rank(in: order), right.rank(in: order))
         if ranks.0 != ranks.1 { return ranks.0 < ranks.1 ? -1 : 1 }
         return unsafe bytes.withUnsafeBytes { own in
@@ -297,8 +303,11 @@ extension HitList {
         let entry = entries[count - 1]
         // The offset of binary content describes the whole document, so a part omits it.
         var totals = entry.totals
-        (totals.matchingLines, totals.matches, totals.binaryOffset) = (0, 0, nil)
-        var (lastMatch, length) = (0, 0)
+        totals.matchingLines = 0
+        totals.matches = 0
+        totals.binaryOffset = nil
+        var lastMatch = 0
+        var length = 0
         unsafe bytes.withUnsafeBytes { bytes in
             var reader = unsafe HitLineReader(entry.lines(in: bytes))
             while let line = reader.next(), entry.blockLength - reader.remaining <= maxBytes {
@@ -324,7 +333,8 @@ extension HitList {
     package mutating func keepFirstWithoutContext(maxBytes: Int = HitList.maxHitBytes) -> Int {
         let entry = entries[count - 1]
         var block: [UInt8] = []
-        var (matches, number) = (PackedMatches(), 0)
+        var matches = PackedMatches()
+        var number = 0
         unsafe bytes.withUnsafeBytes { bytes in
             var reader = unsafe HitLineReader(entry.lines(in: bytes))
             while number == 0, let line = reader.next() {
@@ -343,7 +353,9 @@ extension HitList {
             }
         }
         var totals = entry.totals
-        (totals.matchingLines, totals.matches, totals.binaryOffset) = (1, matches.count, nil)
+        totals.matchingLines = 1
+        totals.matches = matches.count
+        totals.binaryOffset = nil
         replaceLast(totals, lines: block)
         return number
     }
@@ -359,7 +371,8 @@ extension HitList {
 
     /// Replaces all of the last hit but its key and version.
     package mutating func replaceLast(_ totals: Totals, lines: [UInt8]) {
-        let (name, version) = (key(at: count - 1), entries[count - 1].version)
+        let name = key(at: count - 1)
+        let version = entries[count - 1].version
         removeLast()
         append(name, version: version, totals, block: lines)
     }
@@ -407,7 +420,8 @@ extension HitList {
             count <= length / Self.minRowLength, let rows = unsafe reader.read(count: length),
             let bytes = unsafe reader.read(count: reader.remaining)
         else { return nil }
-        var (table, contents) = unsafe (VarintReader(rows), VarintReader(bytes))
+        var table = unsafe VarintReader(rows)
+        var contents = unsafe VarintReader(bytes)
         var entries: [Entry] = []
         entries.reserveCapacity(count)
         for _ in 0..<count {

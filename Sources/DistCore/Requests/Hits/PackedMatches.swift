@@ -16,13 +16,15 @@ package struct PackedMatches: Sendable {
     package mutating func append(_ match: Range<Int>) {
         bytes.append(varint: match.lowerBound - end)
         bytes.append(varint: match.count)
-        (count, end) = (count + 1, match.upperBound)
+        count += 1
+        end = match.upperBound
     }
 
     /// Removes all matches and keeps the capacity.
     package mutating func removeAll() {
         bytes.removeAll(keepingCapacity: true)
-        (count, end) = (0, 0)
+        count = 0
+        end = 0
     }
 
     package func forEachRange(_ body: (Range<Int>) -> Void) {

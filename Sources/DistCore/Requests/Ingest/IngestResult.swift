@@ -14,7 +14,8 @@ package struct IngestResult: Hashable, Sendable {
     package private(set) var errors: [IngestError] = []
 
     package init(stored: Int = 0, rejected: Int = 0, errors: [IngestError] = []) {
-        (self.stored, self.rejected) = (stored, rejected)
+        self.stored = stored
+        self.rejected = rejected
         for error in errors { insert(error) }
     }
 
@@ -63,7 +64,8 @@ package struct IngestError: Error, Hashable, Sendable {
     package let reason: String
 
     package init(line: Int, code: String, reason: String) {
-        (self.line, self.code) = (line, code)
+        self.line = line
+        self.code = code
         let kept = reason.utf8.prefix(Self.maxReasonLength)
         self.reason =
             kept.count == reason.utf8.count ? reason : String(decoding: kept, as: UTF8.self) + "…"

@@ -42,7 +42,8 @@ package struct PrefixRule: Hashable, Sendable {
     package static let maxTotalSize = 256 << 10
 
     package init(lifetime: Lifetime? = nil, validation: Validation? = nil) {
-        (self.lifetime, self.validation) = (lifetime, validation)
+        self.lifetime = lifetime
+        self.validation = validation
     }
 }
 

@@ -55,9 +55,14 @@ package struct Job: Hashable, Sendable {
         id: String, _ specification: JobSpecification, owner: JobOwner, createdAt: GrepvineTime,
         updatedAt: GrepvineTime, state: State, parts: [JobPart], errors: [JobError]
     ) {
-        (self.id, self.specification, self.owner) = (id, specification, owner)
-        (self.createdAt, self.updatedAt, self.state) = (createdAt, updatedAt, state)
-        (self.parts, self.errors) = (parts, errors)
+        self.id = id
+        self.specification = specification
+        self.owner = owner
+        self.createdAt = createdAt
+        self.updatedAt = updatedAt
+        self.state = state
+        self.parts = parts
+        self.errors = errors
     }
 
     /// Returns whether the text has 1 to 64 ASCII letters, digits, hyphens and underscores.
@@ -111,7 +116,9 @@ package struct Job: Hashable, Sendable {
             return nil
         }
         let worker = Self.truncated(worker, to: Self.maxNameLength)
-        (parts[index].state, parts[index].worker, parts[index].token) = (.claimed, worker, token)
+        parts[index].state = .claimed
+        parts[index].worker = worker
+        parts[index].token = token
         parts[index].availableAt = now + Self.leaseDuration
         parts[index].attempts += 1
         updatedAt = now
@@ -132,20 +139,26 @@ package struct Job: Hashable, Sendable {
         if cursor > part.cursor || progress.counts.applied > part.counts.applied {
             part.failures = 0
         }
-        (part.cursor, part.counts) = (cursor, progress.counts)
+        part.cursor = cursor
+        part.counts = progress.counts
         // Each report repeats this error for as long as it holds.
         if !isFinished { errors.removeAll { $0.code == JobError.absentHolderCode } }
         for error in progress.errors { add(error, of: part.worker) }
         switch transition {
         case .checkpoint: part.availableAt = now + Self.leaseDuration
-        case .complete: (part.state, part.cursor) = (.done, part.range.upperBound)
+        case .complete:
+            part.state = .done
+            part.cursor = part.range.upperBound
         case .release where !progress.errors.isEmpty:
-            (part.state, part.availableAt) = (.waiting, now + Self.delay(after: part.failures))
+            part.state = .waiting
+            part.availableAt = now + Self.delay(after: part.failures)
             part.failures += 1
         case .release, .fail:
-            (part.state, part.availableAt) = (.waiting, GrepvineTime(milliseconds: 0))
+            part.state = .waiting
+            part.availableAt = GrepvineTime(milliseconds: 0)
         }
-        (parts[lease.part], updatedAt) = (part, now)
+        parts[lease.part] = part
+        updatedAt = now
         guard !isFinished else { return false }
         let waitsForHolder = transition == .release && absentHolders != nil
         let maxFailures = waitsForHolder ? Self.maxFailuresWithoutHolder : Self.maxFailures
@@ -168,7 +181,9 @@ package struct Job: Hashable, Sendable {
     /// Ends a running job. Workers notice it at their next report.
     package mutating func cancel(now: GrepvineTime) {
         guard !isFinished else { return }
-        (state, updatedAt, specification) = (.cancelled, now, specification.redacted)
+        state = .cancelled
+        updatedAt = now
+        specification = specification.redacted
     }
 
     private mutating func add(_ error: JobError, of worker: String) {

@@ -11,7 +11,10 @@ package struct JobIndex: Hashable, Sendable {
         package var isFinished: Bool
 
         package init(id: String, owner: String, time: GrepvineTime, isFinished: Bool = false) {
-            (self.id, self.owner, self.time, self.isFinished) = (id, owner, time, isFinished)
+            self.id = id
+            self.owner = owner
+            self.time = time
+            self.isFinished = isFinished
         }
     }
 
@@ -60,7 +63,8 @@ package struct JobIndex: Hashable, Sendable {
         // A recent entry may belong to a creation that is about to write or replace the record.
         let isOld = now - entries[index].time >= Self.creationTimeout
         if let job, job.isFinished, isOld || entries[index].time <= job.updatedAt {
-            (entries[index].isFinished, entries[index].time) = (true, now)
+            entries[index].isFinished = true
+            entries[index].time = now
         } else if job == nil, isOld {
             entries.remove(at: index)
         }

@@ -22,7 +22,10 @@ package struct JobPart: Hashable, Sendable {
     package var cursor: Int
     package var counts = JobCounts()
 
-    package init(range: Range<Int>) { (self.range, cursor) = (range, range.lowerBound) }
+    package init(range: Range<Int>) {
+        self.range = range
+        cursor = range.lowerBound
+    }
 
     /// Returns whether the part is unfinished and no worker holds a current lease on it.
     package func isWaiting(at now: GrepvineTime) -> Bool {
@@ -53,10 +56,13 @@ package struct JobCounts: Hashable, Sendable, Codable {
         applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0, unreadable: Int = 0,
         untested: Int = 0, unrecognized: Int = 0
     ) {
-        (self.applied, self.skipped, self.rejected, self.lines) = (
-            applied, skipped, rejected, lines
-        )
-        (self.unreadable, self.untested, self.unrecognized) = (unreadable, untested, unrecognized)
+        self.applied = applied
+        self.skipped = skipped
+        self.rejected = rejected
+        self.lines = lines
+        self.unreadable = unreadable
+        self.untested = untested
+        self.unrecognized = unrecognized
     }
 
     package static func + (left: JobCounts, right: JobCounts) -> JobCounts {
@@ -84,7 +90,10 @@ package struct JobError: Hashable, Sendable, Codable {
     package static let absentHolderCode = "holder-unreachable"
 
     package init(worker: String = "", code: String, message: String, count: Int = 1) {
-        (self.worker, self.code, self.message, self.count) = (worker, code, message, count)
+        self.worker = worker
+        self.code = code
+        self.message = message
+        self.count = count
     }
 
     /// Creates the error that names the holders which a search needs and cannot reach.
@@ -103,7 +112,9 @@ package struct JobLease: Hashable, Sendable, Codable {
     package var token: UInt64
 
     package init(job: String, part: Int, token: UInt64) {
-        (self.job, self.part, self.token) = (job, part, token)
+        self.job = job
+        self.part = part
+        self.token = token
     }
 }
 
@@ -117,7 +128,9 @@ package struct JobProgress: Hashable, Sendable, Validated {
     package var errors: [JobError]
 
     package init(cursor: Int? = nil, counts: JobCounts, errors: [JobError] = []) {
-        (self.cursor, self.counts, self.errors) = (cursor, counts, errors)
+        self.cursor = cursor
+        self.counts = counts
+        self.errors = errors
     }
 
     package var isValid: Bool { errors.count <= JobError.maxDecodedCount }

@@ -44,7 +44,9 @@ package struct JobReport: Hashable, Sendable, Codable {
     package var time: GrepvineTime
 
     package init(jobs: [Job] = [], lease: JobLease? = nil, time: GrepvineTime) {
-        (self.jobs, self.lease, self.time) = (jobs, lease, time)
+        self.jobs = jobs
+        self.lease = lease
+        self.time = time
     }
 }
 

@@ -34,7 +34,8 @@ package enum JobSpecification: Hashable, Sendable {
         job.query.keyPrefix = []
         job.query.filter.jsonPath = nil
         job.query.filter.globs = []
-        (job.query.filter.required, job.query.filter.excluded) = ([], [])
+        job.query.filter.required = []
+        job.query.filter.excluded = []
         return .grep(job)
     }
 
@@ -46,7 +47,9 @@ package enum JobSpecification: Hashable, Sendable {
         let (size, step): (Int, Int)
         switch self {
         case .compact(let nodes): return nodes.map { _ in 0..<100 }
-        case .grep: (size, step) = (Partition.count, Partition.count / GrepJob.partCount)
+        case .grep:
+            size = Partition.count
+            step = Partition.count / GrepJob.partCount
         case .importFile(let job):
             size = job.size
             step = max(1, job.partSize, (size + Job.maxParts - 1) / Job.maxParts)
@@ -77,7 +80,8 @@ package enum JobSpecification: Hashable, Sendable {
             if case .expire(let ttl) = job.action, !GrepJob.lifetimes.contains(ttl) {
                 return "the time to live must be between 1 ms and 100 years"
             }
-            let (query, filter) = (job.query, job.query.filter)
+            let query = job.query
+            let filter = job.query.filter
             let length = filter.texts.reduce(query.keyPrefix.count) { $0 + $1.utf8.count }
             if length > Self.maxTextLength {
                 return "the filters of a job have \(length) bytes, the limit is"
@@ -135,8 +139,10 @@ package struct GrepJob: Hashable, Sendable {
         _ query: GrepQuery, _ action: Action, cutoff: HybridTimestamp? = nil,
         expectedCount: Int? = nil
     ) {
-        (self.query, self.action) = (query, action)
-        (self.cutoff, self.expectedCount) = (cutoff, expectedCount)
+        self.query = query
+        self.action = action
+        self.cutoff = cutoff
+        self.expectedCount = expectedCount
     }
 
     /// The query that finds the keys and versions of the documents. An age is measured from the
@@ -169,9 +175,10 @@ package struct ImportJob: Hashable, Sendable {
     package var partSize: Int
 
     package init(name: String, size: Int, fingerprint: String, partSize: Int) {
-        (self.name, self.size, self.fingerprint, self.partSize) = (
-            name, size, fingerprint, partSize
-        )
+        self.name = name
+        self.size = size
+        self.fingerprint = fingerprint
+        self.partSize = partSize
     }
 }
 
@@ -192,7 +199,10 @@ package struct JobOwner: Hashable, Sendable {
         name: String, generation: UInt64?, epoch: UInt64 = 0, searchScope: KeyScope? = nil,
         writeScope: KeyScope? = nil
     ) {
-        (self.name, self.generation, self.epoch) = (name, generation, epoch)
-        (self.searchScope, self.writeScope) = (searchScope, writeScope)
+        self.name = name
+        self.generation = generation
+        self.epoch = epoch
+        self.searchScope = searchScope
+        self.writeScope = writeScope
     }
 }

@@ -72,7 +72,8 @@ enum GrepCommands {
 
     /// Writes the total, or the value and the count of each group.
     private static func appendCounts(of grep: GrepReplyBuffer, to output: inout IOBuffer) {
-        let (counts, grouping) = (grep.summary?.counts ?? [], grep.query.grouping)
+        let counts = grep.summary?.counts ?? []
+        let grouping = grep.query.grouping
         if grouping == .total, let total = counts.first { return output.appendInteger(total.count) }
         let hidden = DatabaseKeyPrefix.prefix(grouping == .prefix ? grep.query.database ?? 0 : 0)
         output.appendArrayHeader(counts.count)

@@ -12,7 +12,8 @@ struct HelloOptions {
 
     /// Parses the arguments. Settings that they omit keep their values from `state`.
     init(_ arguments: RESPArguments, _ state: ClientState) throws(CommandFailure) {
-        (version, name) = (state.version, state.name)
+        version = state.version
+        name = state.name
         guard arguments.count > 1 else { return }
         guard let requested = UInt8(String(argument: arguments[1])).flatMap(RESPVersion.init) else {
             throw .error("NOPROTO unsupported protocol version")
@@ -42,7 +43,8 @@ struct HelloOptions {
 
     /// Changes the client's settings and returns the server's properties.
     func apply(to client: RedisConnection, _ node: Node) -> CommandReply {
-        (client.state.version, client.state.name) = (version, name)
+        client.state.version = version
+        client.state.name = name
         let mode = node.context.configuration.respMode == .cluster ? "cluster" : "standalone"
         return .fields([
             "server": .text("redis"), "version": .text(ServerVersion.redisVersion),

@@ -26,7 +26,9 @@ struct RESPCommandSpec: Sendable {
     private(set) var number = 0
 
     init(_ definition: CommandDefinition, exec: ExecRole? = nil, _ handler: @escaping Handler) {
-        (self.definition, execRole, self.handler) = (definition, exec, handler)
+        self.definition = definition
+        execRole = exec
+        self.handler = handler
         let access = definition.access
         mayNeedAudit = ([access.command] + access.subcommands.values).contains { $0.needsAudit }
     }

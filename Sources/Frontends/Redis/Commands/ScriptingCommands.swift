@@ -40,7 +40,8 @@ enum ScriptingCommands {
             else { throw .error(error(forCall: call, node)) }
             let isReadOnly = !command.isWrite || forbidsWrites(text[...])
             var transaction = Transaction(.script(text, call: call))
-            (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
+            transaction.database = client.state.database
+            transaction.isReadOnly = isReadOnly
             return PendingCommand(transaction)
         }
     }

@@ -175,7 +175,8 @@ enum ServerCommands {
         for spec in RESPCommandSpec.table where names.isEmpty || names.contains(spec.name) {
             let latency = client.commandStats.usage(of: spec.number, node).latency
             guard latency.count > 0 else { continue }
-            var (buckets, total): ([CommandReply], UInt64) = ([], 0)
+            var buckets: [CommandReply] = []
+            var total: UInt64 = 0
             // Like Redis, leave out the buckets that add nothing.
             for bucket in latency.cumulativeCounts where bucket.count > total {
                 buckets += [.integer(bucket.microseconds), .integer(Int64(clamping: bucket.count))]

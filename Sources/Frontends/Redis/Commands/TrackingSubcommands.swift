@@ -95,7 +95,8 @@ enum TrackingSubcommands {
 
         /// Returns the client's state after tracking is turned on. Prefixes accumulate.
         func applied(to client: RedisConnection) throws(CommandFailure) -> TrackingState {
-            let (old, isBroadcast) = (client.state.tracking, flags.contains("BCAST"))
+            let old = client.state.tracking
+            let isBroadcast = flags.contains("BCAST")
             let selection: TrackingState.Selection =
                 flags.contains("OPTIN") ? .optIn : flags.contains("OPTOUT") ? .optOut : .all
             let advice =

@@ -74,7 +74,8 @@ enum TransactionCommands {
         guard client.state.multiState != nil else {
             return client.reply(error: "ERR DISCARD without MULTI", &output)
         }
-        (client.state.multiState, client.state.watched) = (nil, nil)
+        client.state.multiState = nil
+        client.state.watched = nil
         client.reply(&output) { $0.appendOK() }
     }
 
@@ -107,7 +108,8 @@ enum TransactionCommands {
             return client.reply(error: "ERR EXEC without MULTI", &output)
         }
         let watched = client.state.watched
-        (client.state.multiState, client.state.watched) = (nil, nil)
+        client.state.multiState = nil
+        client.state.watched = nil
         guard !multiState.isAborted else {
             return client.reply(
                 error: "EXECABORT Transaction discarded because of previous errors.", &output)

@@ -5,7 +5,10 @@ package struct RESPArgumentRange: Sendable {
     let offset: UInt32
     private let end: UInt32
 
-    init(offset: UInt32, count: UInt32) { (self.offset, end) = (offset, offset &+ count) }
+    init(offset: UInt32, count: UInt32) {
+        self.offset = offset
+        end = offset &+ count
+    }
 
     var count: UInt32 { end &- offset }
 }
@@ -20,14 +23,19 @@ package struct RESPArguments: RandomAccessCollection {
 
     /// Creates a view of the command whose bytes begin at `start`.
     package init(of start: UnsafeRawPointer, _ ranges: UnsafeBufferPointer<RESPArgumentRange>) {
-        (self.start, self.ranges) = (start, UnsafeRawPointer(ranges.baseAddress) ?? start)
-        (stride, endIndex) = (MemoryLayout<RESPArgumentRange>.stride, ranges.count)
+        self.start = start
+        self.ranges = UnsafeRawPointer(ranges.baseAddress) ?? start
+        stride = MemoryLayout<RESPArgumentRange>.stride
+        endIndex = ranges.count
     }
 
     /// Creates a view of the encoding of an `ArgumentVector`. Any two adjacent offsets in it form a
     /// range, because all supported processors are little-endian.
     fileprivate init(encoding: UnsafeRawPointer, count: Int) {
-        (start, ranges, stride, endIndex) = (encoding, encoding, MemoryLayout<UInt32>.size, count)
+        start = encoding
+        ranges = encoding
+        stride = MemoryLayout<UInt32>.size
+        endIndex = count
     }
 
     package var startIndex: Int { 0 }

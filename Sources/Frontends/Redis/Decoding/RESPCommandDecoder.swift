@@ -133,14 +133,20 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     /// Discards all parser state, including a partially parsed or partially skipped command. The
     /// caller must supply that command's bytes again.
     package mutating func reset() {
-        (first, used, remainingArguments, position, isSkipping) = (0, 0, -1, 0, false)
+        first = 0
+        used = 0
+        remainingArguments = -1
+        position = 0
+        isSkipping = false
     }
 
     /// Frees an argument table that has grown for a command with many arguments. Call when the
     /// connection is idle.
     package mutating func shrink() {
         guard remainingArguments < 0, tableCapacity > Self.initialCapacity else { return }
-        (first, used, tableCapacity) = (0, 0, Self.initialCapacity)
+        first = 0
+        used = 0
+        tableCapacity = Self.initialCapacity
         table.deallocate()
         table = .allocate(capacity: tableCapacity)
     }

@@ -69,7 +69,8 @@ struct MCPChanges: MCPToolRun {
         query.maxBatchBytes = MCPResult.maxBytes / 2
         wait = .seconds(arguments.integer("wait") ?? 0)
         var grep = try arguments.grep([.content])
-        (grep.query.keyPrefix, grep.query.output) = (query.prefix, .keys)
+        grep.query.keyPrefix = query.prefix
+        grep.query.output = .keys
         if grep.testsContent { query.grep = grep.query }
     }
 
@@ -90,7 +91,8 @@ struct MCPChanges: MCPToolRun {
             // Nothing precedes the first batch of a feed that starts now.
             isCaughtUp = batch.isCaughtUp || (cursor == nil && new.isEmpty)
             items += new
-            (cursor, missing) = (batch.cursor ?? cursor, batch.missingPartitions)
+            cursor = batch.cursor ?? cursor
+            missing = batch.missingPartitions
         } else {
             isCaughtUp = false
         }

@@ -9,7 +9,8 @@ struct MCPKeyDelete: MCPToolRun {
     private let version: GrepvineVersion?
 
     init(_ arguments: MCPArguments) throws(GrepvineError) {
-        (key, version) = (try arguments.key(), try arguments.version())
+        key = try arguments.key()
+        version = try arguments.version()
         let query = try arguments.grep([.content, .age]).query
         guard query.pattern.isEmpty, query.filter == GrepFilter() else {
             throw .badArgument("patterns and filters apply to a prefix, not to a key")
@@ -60,9 +61,11 @@ struct MCPPrefixDelete: MCPToolRun {
         var job = GrepJob(grep.query, .delete)
         job.query.keyPrefix = prefix
         if let problem = job.patternProblem { throw .badArgument(problem) }
-        (listing.query.pattern, listing.query.filter) = (grep.query.pattern, grep.query.filter)
+        listing.query.pattern = grep.query.pattern
+        listing.query.filter = grep.query.filter
         if grep.testsContent {
-            (listing.query.options, listing.query.output) = (grep.query.options, .keys)
+            listing.query.options = grep.query.options
+            listing.query.output = .keys
         }
         isFiltered = grep.testsContent || grep.query.filter != GrepFilter()
         list = MCPList(listing)

@@ -62,7 +62,8 @@ struct MCPGrep: MCPToolRun {
 
     init(_ arguments: MCPArguments) throws(GrepvineError) {
         let grep = try arguments.grep(GrepOption.Role.allCases, defaultPattern: nil)
-        (query, includesTimes) = (grep.query, grep.includesTimes)
+        query = grep.query
+        includesTimes = grep.includesTimes
         if arguments.text("order") == "newest" { query.order = .newestFirst }
         if arguments.text("order") == "oldest" { query.order = .oldestFirst }
         query.keyPrefix = try arguments.keyBytes("prefix")
@@ -70,8 +71,10 @@ struct MCPGrep: MCPToolRun {
         if arguments.text("output") == "counts", query.grouping == nil {
             query.output = .lineCounts
         }
-        (query.limit, query.cursor) = (query.limit ?? 100, arguments.cursor)
-        (query.consistency, query.maxReplyBytes) = (.quorum, 4 << 20)
+        query.limit = query.limit ?? 100
+        query.cursor = arguments.cursor
+        query.consistency = .quorum
+        query.maxReplyBytes = 4 << 20
         if let problem = query.targetProblem { throw .badArgument(problem) }
     }
 
@@ -96,13 +99,17 @@ struct MCPGrep: MCPToolRun {
         // Only the node knows the time that an age stands for, so it must end the page itself.
         let kept = documents.reduce(0) { $0 + max(1, $1.lines.count(where: \.isMatch)) }
         guard kept < query.limit ?? 0 else { return finish(last.cursor) }
-        (query.limit, documents, room, isFull) = (kept, [], MCPResult.maxBytes, false)
+        query.limit = kept
+        documents = []
+        room = MCPResult.maxBytes
+        isFull = false
         return start()
     }
 
     /// Adds a hit if it fits. Of the first hit, at least one matching line is always added.
     private mutating func add(_ index: Int, of hits: HitList) {
-        let (key, hit) = (hits.key(at: index), hits.entries[index])
+        let key = hits.key(at: index)
+        let hit = hits.entries[index]
         var lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)] = []
         var lastMatch = 0
         room -= key.bytes.count + 2 * MCPResult.itemOverhead
@@ -132,7 +139,8 @@ struct MCPGrep: MCPToolRun {
     }
 
     private func finish(_ cursor: String?) -> MCPToolStep {
-        var (groups, room) = ([(value: String, count: Int)](), MCPResult.maxBytes)
+        var groups = [(value: String, count: Int)]()
+        var room = MCPResult.maxBytes
         for group in summary.counts where room > 0 {
             let value = MCPExcerpt(group.value).text
             groups.append((value, group.count))

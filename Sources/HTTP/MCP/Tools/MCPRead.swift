@@ -123,7 +123,8 @@ struct MCPRead: MCPToolRun {
         if isEscaped { lines = lines.map { ArraySlice(BinaryExcerpt.escaping($0).utf8) } }
         let text = String(validating: lines.joined(separator: [UInt8(10)]), as: UTF8.self)
         if lines.last?.isEmpty == true { lines.removeLast() }
-        let (last, name) = (first + lines.count - 1, MCPKeyText.encoded(key.bytes))
+        let last = first + lines.count - 1
+        let name = MCPKeyText.encoded(key.bytes)
         let heading =
             "\(name) (version \(entry.version), \(entry.contentType.recordName)"
             + (entry.expiry.map { ", expires at \($0.rfc3339)" } ?? "") + "), "

@@ -31,13 +31,15 @@ struct MCPWrite: MCPToolRun {
     private static let maxDuration = Duration.seconds(10)
 
     init(writing arguments: MCPArguments) throws(GrepvineError) {
-        (key, version) = (try arguments.key(), try arguments.version())
+        key = try arguments.key()
+        version = try arguments.version()
         var content = arguments.bytes("content")
         if arguments.text("encoding") == "base64" {
             guard let decoded = Base64.decoded(content) else {
                 throw .badArgument("content is not valid Base64")
             }
-            (content, defaultType) = (decoded, .bytes)
+            content = decoded
+            defaultType = .bytes
         }
         change = .replace(content)
         mustBeAbsent = arguments.flag("if_absent")
@@ -55,7 +57,8 @@ struct MCPWrite: MCPToolRun {
     }
 
     init(editing arguments: MCPArguments) throws(GrepvineError) {
-        (key, version) = (try arguments.key(), try arguments.version())
+        key = try arguments.key()
+        version = try arguments.version()
         change = .edit(
             try TextEdit(
                 old: arguments.bytes("old_text"), new: arguments.bytes("new_text"),
@@ -118,8 +121,10 @@ struct MCPWrite: MCPToolRun {
         } catch {
             throw .notApplied(GrepvineError.Code(rawValue: error.code), error.reason)
         }
-        let (type, expiration) = (plan.type, plan.expiration)
-        (stage, attempts) = (.write, attempts + 1)
+        let type = plan.type
+        let expiration = plan.expiration
+        stage = .write
+        attempts += 1
         guard entry != nil || mustBeAbsent else {
             return .send(.set(key, value: value, type, expiration, .quorum))
         }

@@ -12,7 +12,9 @@ struct TextEdit {
 
     init(old: [UInt8], new: [UInt8], replacesAll: Bool) throws(GrepvineError) {
         guard !old.isEmpty else { throw .badArgument("old_text must not be empty") }
-        (self.old, self.new, self.replacesAll) = (old, new, replacesAll)
+        self.old = old
+        self.new = new
+        self.replacesAll = replacesAll
         var matched = 0
         for byte in old.dropFirst() {
             matched = advance(matched, byte)
@@ -39,7 +41,8 @@ struct TextEdit {
             throw .notApplied(
                 .tooLarge, "the document would be \(size) bytes, the limit is \(limit)")
         }
-        var (edited, copied) = ([UInt8](), 0)
+        var edited = [UInt8]()
+        var copied = 0
         edited.reserveCapacity(size)
         forEachOccurrence(in: value) { end in
             edited += value[copied..<end - old.count]

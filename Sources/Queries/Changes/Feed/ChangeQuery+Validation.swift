@@ -32,7 +32,8 @@ extension ChangeQuery {
             throw .notApplied(.badPattern, error.description)
         }
         grep.filter.resolveAges(at: now)
-        (grep.consistency, grep.partitions) = (.one, nil)
+        grep.consistency = .one
+        grep.partitions = nil
         query.grep = grep
         return query
     }

@@ -75,14 +75,18 @@ package final class ChangeStream {
         _ context: NodeContext
     ) {
         let now = context.now
-        (self.id, session, self.query) = (id, request.session, query)
+        self.id = id
+        session = request.session
+        self.query = query
         phase = cursor == nil ? .starting(since: now.instant) : .following
-        (openedAt, readAt) = (now.wall, cursor?.readAt ?? now.wall)
+        openedAt = now.wall
+        readAt = cursor?.readAt ?? now.wall
         startIntersection = cursor?.startIntersection ?? 1
         hasCursor = query.start != .existing
         let latest = max(now.wall, context.clock.latest.wall) + VersionClock.tolerance
         delivered = DeliveredStates(floor: HybridTimestamp(latest + .milliseconds(1)))
-        (poll, lastReply) = ((request, now.instant), (now.instant, false, 0))
+        poll = (request, now.instant)
+        lastReply = (now.instant, false, 0)
         lastFlush = cursor?.lastFlush ?? .zero
         for source in cursor?.sources ?? [] where isRelevant(source.node, context) {
             sources.append(FeedSource(source.node, progress: source))
@@ -138,7 +142,8 @@ package final class ChangeStream {
         for index in sources.indices { sources[index].unsubscribe(context) }
         cancelSearch()
         reopenWindow()
-        (payloads, sent) = ([], (0, []))
+        payloads = []
+        sent = (0, [])
         context.budget.release(holder)
         context.budget.countSharedPayloads()
     }
@@ -189,7 +194,9 @@ package final class ChangeStream {
             cursor: hasCursor && !isStarting ? cursor.encoded(cluster: topology.clusterID) : nil,
             isCaughtUp: isCaughtUp(context), missingPartitions: review.missingPartitions)
         sent = (unsharedOutputBytes, payloads)
-        (output, outputBytes, payloads) = ([], 0, [])
+        output = []
+        outputBytes = 0
+        payloads = []
         lastReply = (context.now.instant, batch.isCaughtUp, batch.missingPartitions)
         context.reply(.changes(batch), to: request)
     }
@@ -206,7 +213,8 @@ extension ChangeStream {
 
     func adopt(_ topology: Topology) {
         guard review.epoch != topology.epoch else { return }
-        (review.epoch, review.due) = (topology.epoch, .start)
+        review.epoch = topology.epoch
+        review.due = .start
         if isStarting || !hasCursor {
             for partition in Partition.all {
                 startIntersection = max(
@@ -388,7 +396,8 @@ extension ChangeStream {
     /// that cannot be delivered.
     private func reopenWindow() {
         for candidate in window where !candidate.isLost { candidate.reset() }
-        (window, reads) = ([], FeedReads())
+        window = []
+        reads = FeedReads()
     }
 
     private func emit(_ event: ChangeEvent, _ context: NodeContext) {
@@ -534,7 +543,8 @@ extension ChangeStream {
     /// Ends a finished round of probes, reviews completeness, and begins the next round.
     private func updateCompleteness(in topology: Topology, _ context: NodeContext) {
         if probes.isRunning, isRoundComplete(context) {
-            (probes.isRunning, probes.finished) = (false, probes.finished + 1)
+            probes.isRunning = false
+            probes.finished += 1
             review.due = .start
         }
         reviewCompleteness(in: topology, context)
@@ -542,7 +552,8 @@ extension ChangeStream {
             !review.availability.contains(.pending),
             probes.delaysReader || context.now.instant - probes.startedAt >= ProbeRounds.interval
         else { return }
-        (probes.isRunning, probes.startedAt) = (true, context.now.instant)
+        probes.isRunning = true
+        probes.startedAt = context.now.instant
         let id = slot.nextID(context)
         for index in sources.indices { sources[index].probe(as: id, context) }
     }
@@ -565,7 +576,8 @@ extension ChangeStream {
         while hasAdded {
             hasAdded = false
             for index in sources.indices where !sources[index].unproven.isEmpty {
-                let (rule, source) = (CompletenessRule(sources: sources), sources[index])
+                let rule = CompletenessRule(sources: sources)
+                let source = sources[index]
                 let admitted = source.unproven.filter {
                     rule.admits(source, for: $0, intersection: topology.quorumIntersection(of: $0))
                 }
@@ -581,9 +593,11 @@ extension ChangeStream {
         guard availability != review.availability || review.due <= context.now.instant else {
             return
         }
-        (review.availability, review.due) = (availability, nextReview(after: context.now.instant))
+        review.availability = availability
+        review.due = nextReview(after: context.now.instant)
         extendCompleteness(in: topology)
-        var (missing, lost) = (partitionsWithoutQuorum(in: topology, context), 0)
+        var missing = partitionsWithoutQuorum(in: topology, context)
+        var lost = 0
         let readable = zip(sources, availability).filter { $1 == .readable }.map(\.0)
         let wasTrimmed = sources.contains { $0.progress?.wasTrimmed == true }
         // A source that is about to answer may have the complete journal.
@@ -705,7 +719,8 @@ struct FeedReads {
 
     mutating func discardValue(of candidate: FeedCandidate) {
         heldBytes -= candidate.value?.count ?? 0
-        (candidate.value, candidate.payload) = (nil, nil)
+        candidate.value = nil
+        candidate.payload = nil
         setReservation(0, of: candidate)
     }
 }
@@ -736,7 +751,9 @@ extension ChangeStream {
             }
             reads.setReservation(size, of: candidate)
             let id = slot.nextID(context)
-            (candidate.stage, reads.pending[id], reads.hasNewRequests) = (.reading, candidate, true)
+            candidate.stage = .reading
+            reads.pending[id] = candidate
+            reads.hasNewRequests = true
             actions.append(.read(candidate.key, atLeast: candidate.state.version, id: id))
         }
     }
@@ -745,7 +762,8 @@ extension ChangeStream {
     private func bytesToRead(
         _ candidate: FeedCandidate, _ context: NodeContext, _ replica: LocalReplica
     ) -> Int {
-        let (key, version) = (candidate.key, candidate.state.version)
+        let key = candidate.key
+        let version = candidate.state.version
         if let record = context.budget.shared.record(key, version, at: context.now.wall) {
             return isStreamed ? 0 : record.value.count
         }
@@ -768,12 +786,15 @@ extension ChangeStream {
     private func keep(
         _ record: Record, for candidate: FeedCandidate, reserved: Int, _ context: NodeContext
     ) {
-        let (size, shared, now) = (record.value.count, context.budget.shared, context.now.wall)
+        let size = record.value.count
+        let shared = context.budget.shared
+        let now = context.now.wall
         let isFree = isStreamed && shared.record(record.key, record.version, at: now) != nil
         guard reads.heldBytes < query.maxBatchBytes || candidate === window.first,
             isFree || size <= reserved + reserved / 8 || reserve(size, mayWait: false, context)
         else {
-            (candidate.stage, candidate.discardedBytes) = (.needsRead, size)
+            candidate.stage = .needsRead
+            candidate.discardedBytes = size
             return
         }
         if size >= MemoryBudget.smallSize { candidate.payload = shared.share(valueOf: record) }
@@ -835,7 +856,8 @@ extension ChangeStream {
         let owners = context.topology?.owners(of: Partition(of: candidate.key)) ?? []
         if code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
             // No owner has the version any more, so no inspection will drop it if it reappears.
-            (candidate.stage, candidate.isLost) = (.dropped, true)
+            candidate.stage = .dropped
+            candidate.isLost = true
             reopenWindow()
         } else {
             // The cursor must not pass the entry, and the other sources must not wait for it.
@@ -1060,7 +1082,8 @@ extension ChangeStream {
                     candidate === first || reads.reservedBytes + hit.size < MemoryBudget.largeSize
                 candidate.discardedBytes = fits ? nil : hit.size
                 guard fits else { continue }
-                (candidate.hit, candidate.state.version) = (hit, hit.version)
+                candidate.hit = hit
+                candidate.state.version = hit.version
                 reads.setReservation(hit.size, of: candidate)
             }
         }
@@ -1137,7 +1160,8 @@ extension ChangeStream {
     /// Whether the stream is not read, and its memory keeps others waiting.
     func starvesOthers(_ context: NodeContext) -> Bool {
         guard context.budget.hasWaiters else { return false }
-        let (now, timeout) = (context.now.instant, ClientEviction.stallTimeout)
+        let now = context.now.instant
+        let timeout = ClientEviction.stallTimeout
         return !isStreamed && idleTime(at: now) >= timeout && context.budget.bytes(of: holder) > 0
             && context.budget.starvation(causedBy: session, at: now) >= timeout
     }

@@ -23,7 +23,8 @@ struct CompletenessRule {
             evidence = nil
         }
         let takeover = interval.floor > progress.enteredAt ? interval.takeover : nil
-        var (current, former) = (0, 0)
+        var current = 0
+        var former = 0
         for other in sources {
             guard let complete = other.completeInterval(of: partition),
                 complete.end.map(other.hasPassed) ?? other.hasPassedProbe

@@ -25,7 +25,8 @@ struct DeliveredStates {
 
     /// - Parameter floor: An upper bound on the versions that earlier streams have delivered.
     init(floor: HybridTimestamp, generationSize: Int = defaultGenerationSize) {
-        (self.floor, self.generationSize) = (floor, generationSize)
+        self.floor = floor
+        self.generationSize = generationSize
     }
 
     /// Whether the table has yet to fill its first generation.
@@ -69,7 +70,8 @@ struct StateRank: Comparable {
 
     /// - Parameter countsExpiry: Whether the reader distinguishes a value from its expiry.
     init(_ state: ChangedState, countsExpiry: Bool) {
-        (version, isRemoval) = (state.version, countsExpiry && state.kind != .set)
+        version = state.version
+        isRemoval = countsExpiry && state.kind != .set
     }
 
     static func < (left: Self, right: Self) -> Bool {

@@ -40,7 +40,10 @@ final class FeedCandidate {
     init(
         _ key: GrepvineKey, _ state: ChangedState, from source: NodeID?, isUnsearched: Bool = false
     ) {
-        (self.key, self.state, self.source, self.isUnsearched) = (key, state, source, isUnsearched)
+        self.key = key
+        self.state = state
+        self.source = source
+        self.isUnsearched = isUnsearched
         reported = state
         fingerprint = DeliveredStates.Fingerprint(key)
     }
@@ -54,12 +57,19 @@ final class FeedCandidate {
     var size: Int { hit?.size ?? key.bytes.count + 64 + (value?.count ?? 0) }
 
     /// Discards everything that was decided or read.
-    func reset() { (stage, state, value, payload, reservedBytes) = (.new, reported, nil, nil, 0) }
+    func reset() {
+        stage = .new
+        state = reported
+        value = nil
+        payload = nil
+        reservedBytes = 0
+    }
 
     /// Turns a value whose expiry time has passed into its removal.
     func expireIfDue(at now: GrepvineTime) {
         guard state.kind == .set, let expiry = state.expiry, expiry <= now else { return }
-        (state.kind, value) = (.expire, nil)
+        state.kind = .expire
+        value = nil
     }
 
     func change(includesExpiries: Bool) -> GrepvineChange {

@@ -163,20 +163,25 @@ package struct FeedCoordinator {
         let streams = scheduled
         scheduled = []
         for stream in streams where self.stream(stream.id, of: stream.session) != nil {
-            (stream.isScheduled, stream.fairShare) = (false, context.budget.limit / count)
+            stream.isScheduled = false
+            stream.fairShare = context.budget.limit / count
             if stream.step(context, replica) {
                 actions += exchange(&stream.actions, with: [])
             } else {
                 close(stream, context)
             }
         }
-        defer { (actions, hasWork) = ([], false) }
+        defer {
+            actions = []
+            hasWork = false
+        }
         return actions
     }
 
     private mutating func schedule(_ stream: ChangeStream) {
         guard !stream.isScheduled else { return }
-        (stream.isScheduled, hasWork) = (true, true)
+        stream.isScheduled = true
+        hasWork = true
         scheduled.append(stream)
     }
 
@@ -193,7 +198,8 @@ package struct FeedCoordinator {
         stream.actions = []
         stream.close(context)
         actions += exchange(&stream.actions, with: [])
-        (slots[stream.slot.index], hasWork) = (nil, true)
+        slots[stream.slot.index] = nil
+        hasWork = true
         count -= 1
     }
 

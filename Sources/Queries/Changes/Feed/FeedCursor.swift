@@ -83,9 +83,11 @@ extension FeedCursor {
             var source = try Source(
                 node: body.read(), position: body.read(), firstOffset: body.read(),
                 enteredAt: .start, priorClock: body.read())
-            (source.enteredAt, source.coverageVersion) = try (body.read(), body.read())
+            source.enteredAt = try body.read()
+            source.coverageVersion = try body.read()
             let flags = try body.read(UInt8.self)
-            (source.wasTrimmed, source.isFromStart) = (flags & 1 != 0, flags & 2 != 0)
+            source.wasTrimmed = flags & 1 != 0
+            source.isFromStart = flags & 2 != 0
             if flags & 4 != 0 { source.unproven = try body.read(PartitionSet.self) }
             guard flags < 8, source.position.journal != 0,
                 cursor.sources.last.map({ $0.node < source.node }) ?? true

@@ -61,18 +61,23 @@ struct FeedQueue {
         items[head].content = .event(.endOfExisting)
         bytes -= items[head].bytes
         head += 1
-        if isEmpty { (items, head) = ([], 0) }
+        if isEmpty {
+            items = []
+            head = 0
+        }
     }
 
     mutating func removeAll(from node: NodeID) {
-        (items, head) = (items[head...].filter { $0.source != node }, 0)
+        items = items[head...].filter { $0.source != node }
+        head = 0
         bytes = items.reduce(0) { $0 + $1.bytes }
     }
 
     /// Returns the first candidates, up to a hole. The position after the hole must be in the
     /// cursor before that node is asked whether the reader has any later candidate.
     func window(maxCount: Int, maxUnsearched: Int) -> [FeedCandidate] {
-        var (window, unsearched): ([FeedCandidate], Int) = ([], 0)
+        var window: [FeedCandidate] = []
+        var unsearched: Int = 0
         for item in items[head...] {
             if case .batchStart(let batch, _) = item.content, batch.followsHole { break }
             guard case .candidate(let candidate) = item.content else { continue }

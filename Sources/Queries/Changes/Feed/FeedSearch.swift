@@ -30,7 +30,8 @@ package struct FeedSearch {
     private var failingSince: Instant?
 
     init(_ query: GrepQuery, id: UInt64) {
-        (self.query, self.id) = (query, id)
+        self.query = query
+        self.id = id
         self.query.consistency = .quorum
         // The stream has already been counted against its user's limit.
         self.query.restriction?.maxConcurrent = nil
@@ -52,7 +53,8 @@ package struct FeedSearch {
     /// Handles the response to a request. Returns nil if the search continues.
     mutating func receive(_ response: Response, now: Instant, _ timeouts: NodeTimeouts) -> Outcome?
     {
-        (isWaiting, stream) = (false, nil)
+        isWaiting = false
+        stream = nil
         if case .failure(let failure) = response {
             let retries = failure.code == .overloaded && retry(within: timeouts.grep, now: now)
             return retries ? nil : .failed(failure)
@@ -60,7 +62,10 @@ package struct FeedSearch {
         guard case .hits(let batch) = response else {
             invariantFailure("a grep was answered with \(response)")
         }
-        if let key = batch.hits.lastKey { (lastKey, hasNewHits) = (key, true) }
+        if let key = batch.hits.lastKey {
+            lastKey = key
+            hasNewHits = true
+        }
         guard var summary = batch.summary else {
             stream = batch.stream
             return nil
@@ -75,7 +80,8 @@ package struct FeedSearch {
             return .finished(missing: max(1, missing))
         }
         if !summary.missing.isEmpty {
-            (query.partitions, lastKey) = (PartitionSet(summary.missing), nil)
+            query.partitions = PartitionSet(summary.missing)
+            lastKey = nil
         }
         return nil
     }
@@ -83,7 +89,8 @@ package struct FeedSearch {
     /// Schedules a retry. Returns false if the failures have lasted for longer than `timeout`.
     private mutating func retry(within timeout: Duration, now: Instant) -> Bool {
         let since = failingSince ?? now
-        (failingSince, retryAt) = (since, now + Self.retryDelay)
+        failingSince = since
+        retryAt = now + Self.retryDelay
         return now - since < timeout
     }
 }

@@ -47,7 +47,8 @@ package struct FeedSource {
     var hasMissedInspection = false
 
     init(_ node: NodeID, progress: FeedCursor.Source? = nil) {
-        (self.node, self.progress) = (node, progress)
+        self.node = node
+        self.progress = progress
     }
 
     func availability(_ context: NodeContext) -> Availability {
@@ -78,14 +79,19 @@ package struct FeedSource {
         var message = message()
         if let progress { message.start = .position(progress.position) }
         let id = slot.nextID(context)
-        (subscription, nextBatch, hasAnswered, hasReachedHead) = (id, 0, false, false)
+        subscription = id
+        nextBatch = 0
+        hasAnswered = false
+        hasReachedHead = false
         _ = context.send(message, id, to: node)
     }
 
     /// Returns true if the batch is the one that was awaited.
     mutating func accept(_ batch: JournalBatchMessage, at now: Instant) -> Bool {
         guard awaitedSince != nil, batch.number == nextBatch else { return false }
-        (awaitedSince, hasFailed, hasMissedInspection) = (nil, false, false)
+        awaitedSince = nil
+        hasFailed = false
+        hasMissedInspection = false
         nextBatch += 1
         // The reservation stays while the owner is still searching the document.
         if !batch.entries.isEmpty || batch.nextBytes != next.bytes { reservedBytes = 0 }
@@ -104,20 +110,27 @@ package struct FeedSource {
     /// Ends the subscription, and makes the source unavailable until its next batch.
     mutating func fail(retryingAfter delay: Duration, _ context: NodeContext) {
         unsubscribe(context)
-        (hasFailed, retryAt) = (true, context.now.instant + delay)
+        hasFailed = true
+        retryAt = context.now.instant + delay
     }
 
     /// Ends the subscription. The next one begins after the items that the reader has passed.
     mutating func unsubscribe(_ context: NodeContext) {
         if let subscription { _ = context.send(.journalCancel, subscription, to: node) }
-        (subscription, awaitedSince, retryAt) = (nil, nil, .start)
-        (next.bytes, reservedBytes) = (0, 0)
+        subscription = nil
+        awaitedSince = nil
+        retryAt = .start
+        next.bytes = 0
+        reservedBytes = 0
     }
 
     /// Forgets the subscription, which the node closes when the link breaks.
     mutating func handleDisconnect() {
-        (subscription, awaitedSince, hasFailed) = (nil, nil, false)
-        (next.bytes, reservedBytes) = (0, 0)
+        subscription = nil
+        awaitedSince = nil
+        hasFailed = false
+        next.bytes = 0
+        reservedBytes = 0
     }
 }
 
@@ -148,7 +161,9 @@ extension FeedSource {
                 enteredAt: batch.oldest == 0 ? .start : max(batch.sentAt, coverage.version),
                 priorClock: clock,
                 wasTrimmed: isSameJournal || batch.oldest > 0 || progress != nil && hasLapsed)
-            (awaitedProbe, report, evidence) = (nil, nil, nil)
+            awaitedProbe = nil
+            report = nil
+            evidence = nil
         }
         guard let known = progress else { return }
         let unproven = Partition.all.filter { partition in
@@ -157,7 +172,8 @@ extension FeedSource {
         }
         progress?.unproven = PartitionSet(unproven)
         progress?.coverageVersion = coverage.version
-        (self.coverage, hasAnswered) = (coverage, true)
+        self.coverage = coverage
+        hasAnswered = true
     }
 
     /// Moves the position past an entry.
@@ -201,7 +217,9 @@ extension FeedSource {
 
     /// Begins a round of probes.
     mutating func probe(as id: UInt64, _ context: NodeContext) {
-        (evidence, report, awaitedProbe) = (report ?? evidence, nil, nil)
+        evidence = report ?? evidence
+        report = nil
+        awaitedProbe = nil
         guard let progress, availability(context) == .readable else { return }
         let message = JournalProbeMessage(
             partitions: progress.unproven, enteredAt: progress.enteredAt)
@@ -209,6 +227,9 @@ extension FeedSource {
     }
 
     mutating func receive(_ reply: JournalProbeReply, to request: UInt64) {
-        if request == awaitedProbe { (report, awaitedProbe) = (reply, nil) }
+        if request == awaitedProbe {
+            report = reply
+            awaitedProbe = nil
+        }
     }
 }

@@ -38,7 +38,8 @@ package struct ActiveJournal {
     ) {
         guard let old, let new = context.topology else { return }
         for partition in Partition.all {
-            let (index, wasOwner) = (Int(partition.number), old.isOwner(context.id, of: partition))
+            let index = Int(partition.number)
+            let wasOwner = old.isOwner(context.id, of: partition)
             guard wasOwner != context.isOwner(of: partition) else { continue }
             if wasOwner {
                 // The destination of a move that was abandoned has never had all records.
@@ -67,7 +68,8 @@ package struct ActiveJournal {
         let current = replica.quorumPartitions(context)
         for partition in Partition.all {
             let index = Int(partition.number)
-            var (recording, interval) = (recordings[index], JournalCoverage.Interval?.none)
+            var recording = recordings[index]
+            var interval = JournalCoverage.Interval?.none
             if recording.end != nil || current.contains(partition) {
                 interval = .init(
                     floor: recording.floor ?? version, takeover: recording.takeover,
@@ -78,7 +80,8 @@ package struct ActiveJournal {
             recording.floor = interval?.floor
             recordings[index] = recording
             guard interval != coverage.intervals[index] else { continue }
-            (coverage.intervals[index], coverage.version) = (interval, version)
+            coverage.intervals[index] = interval
+            coverage.version = version
         }
     }
 

@@ -83,7 +83,8 @@ struct ChangeRouter {
         var budget = Self.routeBudget
         while isBehind, budget > 0 {
             let entry = journal[routed]
-            (routed, budget) = (routed + 1, budget - 1)
+            routed += 1
+            budget -= 1
             guard entry.kind != .flush else {
                 for reader in readers { reader.offer(entry) }
                 continue
@@ -104,7 +105,8 @@ struct ChangeRouter {
         var nextTurn: Int?
         for count in readers.indices {
             let index = (turn + count) % readers.count
-            let (reader, subscription) = (readers[index], readers[index].subscription)
+            let reader = readers[index]
+            let subscription = readers[index].subscription
             subscription.awaitsStep =
                 reader.hasBacklog || isAtHead(reader) && !subscription.hasReportedHead
             guard subscription.hasCredit else { continue }
@@ -133,13 +135,17 @@ struct ChangeRouter {
     ) -> [JournalBatchMessage.Entry] {
         skipTrimmedEntries(of: reader, journal)
         let subscription = reader.subscription
-        var (entries, bytes): ([JournalBatchMessage.Entry], Int) = ([], 0)
+        var entries: [JournalBatchMessage.Entry] = []
+        var bytes: Int = 0
         while entries.count < subscription.maxEntries, bytes < subscription.maxBytes, budget > 0 {
             let entry: ChangeJournal.Entry
             if let offset = reader.queue.popFirst() {
-                (entry, budget) = (journal[offset], budget - 1)
+                entry = journal[offset]
+                budget -= 1
             } else if let offset = reader.scan, offset < journal.head {
-                (entry, reader.scan, budget) = (journal[offset], offset + 1, budget - 1)
+                entry = journal[offset]
+                reader.scan = offset + 1
+                budget -= 1
                 guard subscription.filter.admits(entry) else { continue }
             } else {
                 break
@@ -155,17 +161,22 @@ struct ChangeRouter {
                     break
                 }
                 entries.append(change)
-                (bytes, budget) = (bytes + change.encodedSize, budget - Self.sendCost)
+                bytes += change.encodedSize
+                budget -= Self.sendCost
             }
         }
         if reader.queue.isEmpty { reader.queue = [] }
-        if reader.scan == journal.head { (reader.scan, reader.joinedAt) = (nil, journal.head) }
+        if reader.scan == journal.head {
+            reader.scan = nil
+            reader.joinedAt = journal.head
+        }
         return entries
     }
 
     private func skipTrimmedEntries(of reader: Reader, _ journal: ChangeJournal) {
         guard let next = reader.queue.first ?? reader.scan, next < journal.oldest else { return }
-        (reader.queue, reader.scan) = ([], journal.oldest)
+        reader.queue = []
+        reader.scan = journal.oldest
         reader.subscription.followsHole = true
     }
 
@@ -178,7 +189,8 @@ struct ChangeRouter {
         let offset = reader.queue.first ?? reader.scan ?? max(routed, reader.joinedAt)
         var batch = JournalBatchMessage(entries: entries, isAtHead: isAtHead(reader))
         batch.reached.offset = offset
-        (batch.nextBytes, reader.nextBytes) = (reader.nextBytes, 0)
+        batch.nextBytes = reader.nextBytes
+        reader.nextBytes = 0
         reader.subscription.awaitsStep = reader.hasBacklog
         reader.subscription.send(batch, from: source, context)
     }

@@ -15,7 +15,8 @@ final class FollowerBuffer {
     private static let maxBytes = 256 << 10
 
     init(_ subscription: JournalSubscription, _ selector: DocumentSelector) {
-        (self.subscription, self.selector) = (subscription, selector)
+        self.subscription = subscription
+        self.selector = selector
     }
 
     var isEmpty: Bool { entries.isEmpty }
@@ -49,12 +50,14 @@ final class FollowerBuffer {
         withEntries: Bool, searchedUpTo position: UInt64, deferredBytes: Int, isAtHead: Bool,
         _ source: ActiveJournal, _ context: NodeContext
     ) {
-        var (count, size) = (0, 0)
+        var count = 0
+        var size = 0
         while withEntries, count < min(entries.count, subscription.maxEntries),
             size < subscription.maxBytes,
             size + entries[count].encodedSize <= subscription.creditBytes
         {
-            (count, size) = (count + 1, size + entries[count].encodedSize)
+            size += entries[count].encodedSize
+            count += 1
         }
         var batch = JournalBatchMessage()
         if count == entries.count {

@@ -83,8 +83,10 @@ struct FollowerScheduler {
         var query = query
         query.restriction = subscription.filter.scope.map(GrepRestriction.init(onReplicas:))
         let selector = DocumentSelector(query)
-        let (id, journal) = (context.nextID(), source.entries)
-        let (buffer, isAtHead) = (FollowerBuffer(subscription, selector), offset == journal.head)
+        let id = context.nextID()
+        let journal = source.entries
+        let buffer = FollowerBuffer(subscription, selector)
+        let isAtHead = offset == journal.head
         followers.append(
             Follower(
                 id: id, position: offset, room: buffer.room,
@@ -142,13 +144,15 @@ extension FollowerScheduler {
         var task = PendingTask(id: context.nextID())
         var match = ChangeMatchTask(id: task.id, time: context.now.wall, reusing: spare.take())
         let end = fill(&match, &task, from: start, journal, context, replica)
-        (task.end, task.reachesHead) = (end, end == journal.head)
+        task.end = end
+        task.reachesHead = end == journal.head
         if !task.reachesHead { hasBacklog = true }
         let share = context.budget.limit / 16 / followers.count
         for index in followers.indices where followers[index].isReady(at: start..<end) {
             let follower = followers[index]
             guard forUpToDate || task.reachesHead || !follower.isUpToDate else { continue }
-            (followers[index].task, followers[index].isInTask) = (task.id, true)
+            followers[index].task = task.id
+            followers[index].isInTask = true
             guard !match.isEmpty else {
                 finish(task, of: index)
                 continue
@@ -293,12 +297,15 @@ extension FollowerScheduler {
             buffer(found, task, upTo: end, for: index)
         }
         var follower = followers[index]
-        (follower.deferredBytes, follower.awaitsCredit) = (0, false)
+        follower.deferredBytes = 0
+        follower.awaitsCredit = false
         let keepsUp = resume == nil && !follower.isFull
         follower.isAtHead = keepsUp && task.reachesHead
         follower.isUpToDate =
             keepsUp && !follower.isPending && (follower.isUpToDate || task.reachesHead)
-        (follower.position, follower.isInTask, follower.isPending) = (end, false, false)
+        follower.position = end
+        follower.isInTask = false
+        follower.isPending = false
         if !follower.isAtHead { follower.needsService = true }
         followers[index] = follower
     }
@@ -306,14 +313,16 @@ extension FollowerScheduler {
     private mutating func buffer(
         _ found: [Entry], _ task: PendingTask, upTo end: UInt64, for index: Int
     ) {
-        let (buffer, start) = (buffers[index], followers[index].position)
+        let buffer = buffers[index]
+        let start = followers[index].position
         var found = found
         for (notice, type) in task.notices
         where notice.next > start && notice.next <= end && buffer.selects(notice, of: type) {
             found.append(notice)
         }
         buffer.append(found)
-        (followers[index].room, followers[index].needsService) = (buffer.room, true)
+        followers[index].room = buffer.room
+        followers[index].needsService = true
     }
 }
 
@@ -337,8 +346,10 @@ extension FollowerScheduler {
     }
 
     private mutating func serve(_ index: Int, _ source: ActiveJournal, _ context: NodeContext) {
-        let (journal, buffer) = (source.entries, buffers[index])
-        let (subscription, offset) = (buffer.subscription, followers[index].position)
+        let journal = source.entries
+        let buffer = buffers[index]
+        let subscription = buffer.subscription
+        let offset = followers[index].position
         if offset == journal.head { followers[index].isAtHead = true }
         subscription.awaitsStep =
             !buffer.isEmpty || offset < journal.oldest || followers[index].awaitsCredit
@@ -346,8 +357,10 @@ extension FollowerScheduler {
         guard subscription.hasCredit else { return }
         // The hits from before a hole are sent first.
         if offset < journal.oldest, !followers[index].isInTask, buffer.isEmpty {
-            (followers[index].position, followers[index].deferredBytes) = (journal.oldest, 0)
-            (followers[index].isAtHead, followers[index].isUpToDate) = (false, false)
+            followers[index].position = journal.oldest
+            followers[index].deferredBytes = 0
+            followers[index].isAtHead = false
+            followers[index].isUpToDate = false
             subscription.followsHole = true
         }
         let hasEntries = !buffer.isEmpty && subscription.canSend(context)

@@ -46,7 +46,8 @@ package struct JournalService {
     /// Passes new entries to the subscriptions, and sends the batches that are due.
     private mutating func pass(_ context: NodeContext, _ replica: LocalReplica) {
         guard let journal, !subscriptions.isEmpty else { return }
-        let (entries, now) = (journal.entries, context.now.instant)
+        let entries = journal.entries
+        let now = context.now.instant
         let hasWork = entries.head != passedHead || hasPendingPass(entries)
         if hasWork && now >= nextPass || router.hasLostEntries(entries) {
             router.route(entries)
@@ -65,7 +66,8 @@ package struct JournalService {
         includingRouter: Bool, _ journal: ActiveJournal, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let (now, sent) = (context.now.instant, context.metrics.journal.sentEntries)
+        let now = context.now.instant
+        let sent = context.metrics.journal.sentEntries
         if pacer.allowsBatches(at: now) {
             if includingRouter, router.serve(journal, context, replica) {
                 due = min(due, now + .milliseconds(1))
@@ -96,7 +98,8 @@ package struct JournalService {
         context.budget.hold(followers.bufferedBytes, for: MemoryHolder(.feeds, session: 0))
         guard !subscriptions.isEmpty else {
             guard context.now.instant >= activeUntil else { return }
-            (journal, replica.keyChanges.journal) = (nil, nil)
+            journal = nil
+            replica.keyChanges.journal = nil
             return context.log(.info, "journal-stopped")
         }
         renewActivation(context, replica)
@@ -132,7 +135,9 @@ extension JournalService {
         else { return }
         journal = ActiveJournal(context)
         replica.keyChanges.journal = journal?.entries
-        (router, pacing, passedHead) = (ChangeRouter(), PassPacing(), 0)
+        router = ChangeRouter()
+        pacing = PassPacing()
+        passedHead = 0
         context.log(.info, "journal-started")
     }
 
@@ -184,7 +189,8 @@ extension JournalService {
         } else {
             router.add(subscription, at: offset, journal, context)
         }
-        (subscriptions[id], due) = (subscription, min(due, nextPass))
+        subscriptions[id] = subscription
+        due = min(due, nextPass)
     }
 
     /// Records credit. The batch follows in a step, so that a local coordinator cannot recurse.
@@ -276,7 +282,8 @@ extension JournalService {
             item.wasJournaled = clock > max(floor.priorClock, message.priorClock)
         }
         if item.wasJournaled, let unread {
-            (item.isUnread, item.isExpiryUnread) = (unread.hasWrite, unread.hasExpiry)
+            item.isUnread = unread.hasWrite
+            item.isExpiryUnread = unread.hasExpiry
             return item
         }
         let (write, expiry) = entries.latestEntries(of: key, hash)
@@ -333,7 +340,8 @@ extension JournalService {
     package mutating func takeDueComparison(
         for message: JournalProbeMessage, _ context: NodeContext
     ) -> Bool {
-        let (now, coverage) = (context.now.instant, journal?.coverage)
+        let now = context.now.instant
+        let coverage = journal?.coverage
         // During a rebalance the former owners hand over, and comparisons would slow the moves.
         guard context.topology?.plan == nil,
             let floor = message.partitions.elements.compactMap({ coverage?[$0]?.floor }).max()

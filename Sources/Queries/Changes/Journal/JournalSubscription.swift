@@ -12,7 +12,8 @@ package final class JournalSubscription {
         let request: UInt64
 
         package init(_ envelope: MessageEnvelope) {
-            (peer, request) = (envelope.sender, envelope.request)
+            peer = envelope.sender
+            request = envelope.request
         }
     }
 
@@ -40,14 +41,18 @@ package final class JournalSubscription {
 
     init(_ id: ID, _ message: JournalSubscribeMessage, now: Instant) {
         charge = message.charge
-        (self.id, filter, lastActivity) = (id, message.filter, now)
+        self.id = id
+        filter = message.filter
+        lastActivity = now
         maxEntries = min(max(1, message.maxEntries), 10_000)
         maxBytes = min(max(1, message.maxBytes), 1 << 20)
     }
 
     func grant(_ credit: JournalCreditMessage, now: Instant) {
         guard !hasCredit, credit.batch == nextBatch else { return }
-        (hasCredit, creditBytes, lastActivity) = (true, credit.maxBytes ?? .max, now)
+        hasCredit = true
+        creditBytes = credit.maxBytes ?? .max
+        lastActivity = now
     }
 
     /// Whether a batch may be sent. Batches must not take the space that replication needs.
@@ -65,19 +70,25 @@ package final class JournalSubscription {
     func send(_ batch: JournalBatchMessage, from source: ActiveJournal, _ context: NodeContext) {
         var batch = batch
         let now = context.now.instant
-        (batch.number, batch.followsHole) = (nextBatch, followsHole)
-        (batch.reached.journal, batch.oldest) = (source.id, source.entries.oldest)
+        batch.number = nextBatch
+        batch.followsHole = followsHole
+        batch.reached.journal = source.id
+        batch.oldest = source.entries.oldest
         batch.sentAt = now
         if creditBytes == .max { batch.nextBytes = 0 }
         let isCoverageDue = sentCoverage.map {
             $0.version != source.coverage.version && now >= $0.at + Self.progressDelay
         }
         if isCoverageDue ?? true {
-            (batch.coverage, sentCoverage) = (source.coverage, (source.coverage.version, now))
+            batch.coverage = source.coverage
+            sentCoverage = (source.coverage.version, now)
         }
         context.metrics.journal.sentEntries += UInt64(batch.entries.count)
-        (hasCredit, followsHole, hasReportedHead) = (false, false, batch.isAtHead)
-        (nextBatch, lastActivity) = (nextBatch + 1, now)
+        hasCredit = false
+        followsHole = false
+        hasReportedHead = batch.isAtHead
+        nextBatch += 1
+        lastActivity = now
         _ = context.send(batch, id.request, to: id.peer)
     }
 }

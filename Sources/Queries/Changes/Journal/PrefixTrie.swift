@@ -46,7 +46,8 @@ struct PrefixTrie {
     /// whether it did.
     @discardableResult
     func containsOwner(ofPrefixOf key: UnsafeRawBufferPointer, where body: (Int) -> Bool) -> Bool {
-        var (vertex, depth) = (0, 0)
+        var vertex = 0
+        var depth = 0
         repeat {
             var item = vertices[vertex].item
             while item >= 0 {

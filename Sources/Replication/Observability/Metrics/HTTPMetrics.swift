@@ -17,7 +17,9 @@ package struct HTTPRequestRecord {
     package var span: OpenSpan?
 
     package init(id: String, status: Int, address: String) {
-        (self.id, self.status, self.address) = (id, status, address)
+        self.id = id
+        self.status = status
+        self.address = address
     }
 }
 
@@ -43,13 +45,17 @@ private struct LogAllowance {
     /// Returns the number of lines suppressed since the previous one, or nil to suppress this one.
     mutating func admit(now: Instant) -> Int? {
         if renewal.map({ $0 <= now }) ?? true {
-            (renewal, remaining) = (now + .seconds(1), Self.linesPerSecond)
+            renewal = now + .seconds(1)
+            remaining = Self.linesPerSecond
         }
         guard remaining > 0 else {
             suppressed += 1
             return nil
         }
-        defer { (remaining, suppressed) = (remaining - 1, 0) }
+        defer {
+            remaining -= 1
+            suppressed = 0
+        }
         return suppressed
     }
 }

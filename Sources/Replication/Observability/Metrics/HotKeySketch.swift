@@ -63,7 +63,9 @@ package final class HotKeySketch {
     package func tick(at now: Instant) {
         guard now - current.start >= Duration.seconds(10) else { return }
         earlier = (earlier + [current]).filter { now - $0.start < Duration.seconds(60) }
-        (current, countdown, gap) = (Window(start: now), 1, 1)
+        current = Window(start: now)
+        countdown = 1
+        gap = 1
     }
 
     /// Returns the hottest keys that the query selects, and the rate of all that it selects.

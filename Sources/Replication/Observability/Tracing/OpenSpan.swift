@@ -36,7 +36,9 @@ package final class OpenSpan {
     private unowned let recorder: SpanRecorder
 
     init(_ record: SpanRecord, parent: OpenSpan?, _ recorder: SpanRecorder) {
-        (self.record, self.parent, self.recorder) = (record, parent, recorder)
+        self.record = record
+        self.parent = parent
+        self.recorder = recorder
         deadline = recorder.now + Self.maxLifetime
     }
 

@@ -10,7 +10,8 @@ package struct CallID: Hashable {
     let number: UInt64
 
     package init(_ family: Family, _ number: UInt64) {
-        (self.family, self.number) = (family, number)
+        self.family = family
+        self.number = number
     }
 }
 

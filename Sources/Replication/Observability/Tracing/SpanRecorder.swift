@@ -42,7 +42,9 @@ package final class SpanRecorder {
     package var hasCalls: Bool { !calls.isEmpty }
 
     func enable(seed: UInt64, clock: (@Sendable () -> Instant)?) {
-        (isEnabled, random, self.clock) = (true, SeededGenerator(seed: seed), clock)
+        isEnabled = true
+        random = SeededGenerator(seed: seed)
+        self.clock = clock
     }
 
     /// Starts the first span that this node records for a request, frame or background task.

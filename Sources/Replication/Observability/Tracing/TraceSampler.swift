@@ -26,7 +26,8 @@ package final class TraceSampler {
 
     /// Until this is called, the sampler selects nothing.
     func start(_ settings: NodeTracingSettings, seed: UInt64, now: Instant) {
-        (ratio, random) = (settings.sampleRatio, SeededGenerator(seed: seed))
+        ratio = settings.sampleRatio
+        random = SeededGenerator(seed: seed)
         for source in Source.allCases where ratio > 0 || source == .client {
             let rate = source.isBackground ? Self.backgroundRate : settings.maxTracesPerSecond
             budgets[source] = RequestBudget(rate: rate, now: now)

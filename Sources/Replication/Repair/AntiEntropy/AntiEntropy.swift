@@ -415,7 +415,8 @@ extension AntiEntropy {
         _ replica: LocalReplica
     ) {
         let tree = merkleTree(with: peer, salt: salt, context, replica)
-        var (equal, partitions): ([Partition], [Partition]) = ([], [])
+        var equal: [Partition] = []
+        var partitions: [Partition] = []
         for partition in tree.partitions {
             let branch = Int(partition.number) / MerkleTree.width
             if branch < hashes.count, hashes[branch] == tree.branch(branch) {

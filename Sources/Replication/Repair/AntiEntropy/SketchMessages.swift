@@ -85,7 +85,8 @@ package enum SketchReplyMessage: DecodablePeerMessage, WireValue, Equatable {
 
     private static func readSymbols(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         let first = try body.read(UInt32.self) { $0 <= 1 << 24 ? $0 : nil }
-        let (entries, count) = try (body.read(UInt32.self), body.read(UInt32.self))
+        let entries = try body.read(UInt32.self)
+        let count = try body.read(UInt32.self)
         let symbols = try body.readSymbols(from: Int(first), count: Int(count), of: Int(entries))
         return .symbols(symbols, first: first, entries: entries)
     }

@@ -48,7 +48,8 @@ struct HintQueue {
     /// size moves the key to the end of the queue.
     mutating func add(_ record: RecordView, missedAt: Instant) {
         oldest = min(oldest ?? missedAt, missedAt)
-        let (hash, size) = (FastHash.hash(record.key.bytes, secret: seed), record.size)
+        let hash = FastHash.hash(record.key.bytes, secret: seed)
+        let size = record.size
         defer {
             costlyInvariant(
                 queuedOffset(of: record.key, hash).map { withRecord(at: $0) { $0.version } }
@@ -93,7 +94,8 @@ struct HintQueue {
             start += size
             guard isQueued else { continue }
             let hint = Hint(record: Array(log[offset..<start]), missedAt: oldest)
-            (count, liveBytes) = (count - 1, liveBytes - size)
+            count -= 1
+            liveBytes -= size
             if count == 0 { self = HintQueue(seed: seed) }
             return hint
         }

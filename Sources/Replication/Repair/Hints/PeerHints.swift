@@ -87,7 +87,8 @@ package struct PeerHints {
 
     private mutating func enqueue(_ record: RecordView, missedAt: Instant) {
         let index = Int(record.partition.number)
-        let (count, bytes) = (queues[index].count, queues[index].bytes)
+        let count = queues[index].count
+        let bytes = queues[index].bytes
         queues[index].add(record, missedAt: missedAt)
         queuedCount += queues[index].count - count
         queuedBytes += queues[index].bytes - bytes

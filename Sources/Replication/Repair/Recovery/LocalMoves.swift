@@ -128,7 +128,8 @@ package struct LocalMoves {
 
     /// Waits for the checkpoint with this sequence number on behalf of the finished catch-ups.
     mutating func beginSync(sequence: UInt64) {
-        (syncing, unsynced) = ((sequence, unsynced), PartitionSet())
+        syncing = (sequence, unsynced)
+        unsynced = PartitionSet()
     }
 
     /// Marks the catch-ups that are on disk as done. Returns whether there were any.

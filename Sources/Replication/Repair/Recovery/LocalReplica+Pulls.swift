@@ -18,7 +18,8 @@ extension LocalReplica {
         context.assertCurrent(epoch: epoch, for: partition)
         // Serve no page while a transaction on this partition is unresolved: the recovering peer
         // has lost the transaction's locks (intents) and could miss its writes.
-        let (now, timeouts) = (context.now.instant, context.timeouts)
+        let now = context.now.instant
+        let timeouts = context.timeouts
         if request.purpose == .recovery,
             promises.hasUnresolvedTransaction(
                 partition, after: now - timeouts.operation * 3, before: now - timeouts.retry * 2)
@@ -33,7 +34,8 @@ extension LocalReplica {
             status: .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
         if !reply.isRecovering { assertMayVote(on: partition) }
-        (reply.isServingClients, reply.resetLimit) = (context.isServingClients, resetLimit)
+        reply.isServingClients = context.isServingClients
+        reply.resetLimit = resetLimit
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
         defer {
             costlyInvariant(
@@ -46,7 +48,8 @@ extension LocalReplica {
         if request.cursor == 0, isDraining(for: request, context) {
             reply.status = .draining
         } else if request.cursor == 0, store.digest(of: partition) == request.digest {
-            (reply.status, reply.evictions) = (.equal, evictions(of: partition))
+            reply.status = .equal
+            reply.evictions = evictions(of: partition)
         } else if request.fingerprints == nil {
             reply.status = .differs
         } else {
@@ -67,7 +70,8 @@ extension LocalReplica {
     private func page(
         for request: RecoveryPullMessage, _ reply: RecoveryPullReplyMessage, _ context: NodeContext
     ) -> [UInt8] {
-        let (partition, limit) = (request.partition, pageBytes(for: request, context))
+        let partition = request.partition
+        let limit = pageBytes(for: request, context)
         let known = Set(request.fingerprints ?? [])
         func isKnown(_ record: RecordView) -> Bool {
             !known.isEmpty && known.contains(store.name(of: record))
@@ -83,7 +87,8 @@ extension LocalReplica {
             }
         }
         var reply = reply
-        var (records, corrupt): ([UInt8], [GrepvineKey]) = ([], [])
+        var records: [UInt8] = []
+        var corrupt: [GrepvineKey] = []
         let listsSkippedKeys = store.hasEvicted
         let sendsWitnesses = request.takesWitnesses && store.hasWitnesses
         reply.next = store.scan(from: request.cursor, in: partition) { record in

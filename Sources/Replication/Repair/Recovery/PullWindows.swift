@@ -20,7 +20,8 @@ struct PullWindows {
     mutating func recordReply(
         to pull: ReplicaRecovery.PartitionPull, inFlight: Int, _ context: NodeContext
     ) {
-        let (peer, latency) = (pull.peer, context.now.instant - pull.requestedAt)
+        let peer = pull.peer
+        let latency = context.now.instant - pull.requestedAt
         let allowance = context.timeouts.retry / 2
         if latency > allowance, context.isDelivering(peer),
             latency > allowance + (context.gossip.member(peer)?.roundTrip ?? .zero)

@@ -75,8 +75,10 @@ extension RebalanceReport {
         self.init(flags: known)
         if replica.moves.awaitsCheckpoint { flags.insert(.isReceiving) }
         if context.votes != nil { flags.insert(.isVoter) }
-        (epoch, settingsVersion) = (context.epoch, context.topology?.settings.version ?? 0)
-        (copied, caughtUp) = (replica.moves.copied, replica.moves.caughtUp)
+        epoch = context.epoch
+        settingsVersion = context.topology?.settings.version ?? 0
+        copied = replica.moves.copied
+        caughtUp = replica.moves.caughtUp
         if !caughtUp.isEmpty { caughtUpAt = replica.moves.caughtUpAt }
         if replica.recoveringCount > 0 {
             recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })

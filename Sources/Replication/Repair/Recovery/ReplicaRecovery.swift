@@ -136,7 +136,9 @@ package struct ReplicaRecovery {
             _ partition: Partition, from peer: NodeID, for purpose: RecoveryPullMessage.Purpose,
             _ context: NodeContext
         ) {
-            (self.partition, self.peer, self.purpose) = (partition, peer, purpose)
+            self.partition = partition
+            self.peer = peer
+            self.purpose = purpose
             startedAt = context.now.instant
         }
     }
@@ -152,7 +154,8 @@ extension ReplicaRecovery {
         replica.recordAbsence(context)
         replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
         for partition in Partition.all { replica.moves.restart(partition) }
-        (restartedAt, resetLimit) = (context.now.instant, nil)
+        restartedAt = context.now.instant
+        resetLimit = nil
         peerWasInSync = [:]
         guard replica.recoveringCount > 0 else { return logRecoveryFinished(context, replica) }
         context.log(.info, "recovery-started", ["partitions": .count(replica.recoveringCount)])
@@ -274,7 +277,8 @@ extension ReplicaRecovery {
         }
         let outer = context.enter(pull.span)
         defer { context.enter(outer) }
-        let (id, digest) = (context.nextID(), replica.store.digest(of: pull.partition))
+        let id = context.nextID()
+        let digest = replica.store.digest(of: pull.partition)
         if digest == .empty, pull.fingerprints == nil { pull.fingerprints = [] }
         pull.requestedAt = context.now.instant
         active[id] = pull
@@ -282,7 +286,8 @@ extension ReplicaRecovery {
         var message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
-        (message.purpose, message.fingerprints) = (pull.purpose, pull.fingerprints)
+        message.purpose = pull.purpose
+        message.fingerprints = pull.fingerprints
         message.takesWitnesses =
             !context.keepsAllCopies && context.topology?.holder(of: pull.partition) != context.id
         if pull.purpose != .recovery {
@@ -378,7 +383,8 @@ extension ReplicaRecovery {
             pull.fingerprints = replica.fingerprints(of: pull.partition)
         }
         if message.status == .differs || message.next != nil {
-            (pull.cursor, pull.retriesLeft) = (message.next ?? 0, 4)
+            pull.cursor = message.next ?? 0
+            pull.retriesLeft = 4
             return continuePull(pull, context, replica)
         }
         invariant(
@@ -682,7 +688,8 @@ extension ReplicaRecovery {
     /// The number of partitions to copy at once. Clients' requests wait until all pages that have
     /// arrived are merged, so under load only small partitions may exceed the configured number.
     private func copyConcurrency(_ context: NodeContext, _ replica: LocalReplica) -> Int {
-        let (usual, most) = (context.configuration.rebalance.concurrency, Self.concurrency(context))
+        let usual = context.configuration.rebalance.concurrency
+        let most = Self.concurrency(context)
         guard most > usual, moves.pacer.isUnderLoad(context) else { return most }
         let partitionBytes = max(1, replica.store.statistics.liveBytes / Partition.count)
         return min(most, usual * max(1, TransferPacer.limitsUnderLoad.pageBytes / partitionBytes))
@@ -702,7 +709,8 @@ extension ReplicaRecovery {
             guard let missing = missingSources(of: partition, besides: done, topology, context)
             else { continue }
             if missing.isEmpty {
-                let (owners, count) = (topology.establishedOwners(of: partition), Set(done).count)
+                let owners = topology.establishedOwners(of: partition)
+                let count = Set(done).count
                 invariant(
                     count >= owners.count { $0 != context.id }
                         || count * 2 > owners.count

@@ -77,7 +77,8 @@ package struct PurgeHorizonTable: Sendable {
 
     package mutating func restore(_ entry: Entry) {
         let number = Int(entry.partition.number)
-        (horizons[number], reportedUpTo[number]) = (entry.horizon, entry.reportedUpTo)
+        horizons[number] = entry.horizon
+        reportedUpTo[number] = entry.reportedUpTo
         partialRounds[entry.partition] = entry.partialRounds
         highestLimit = max(highestLimit, entry.horizon.limit)
     }
@@ -147,7 +148,8 @@ package struct PurgeHorizonTable: Sendable {
         if limit > horizons[number].stable {
             // Forget which tombstone GC rounds this node took part in: it no longer has the data
             // that it reported in them.
-            (reportedUpTo[number], partialRounds[partition]) = (HybridTimestamp(rawValue: 0), nil)
+            reportedUpTo[number] = HybridTimestamp(rawValue: 0)
+            partialRounds[partition] = nil
         }
         joinRound(partition, upTo: limit)
         horizons[number].stable = max(horizons[number].stable, limit)

@@ -74,7 +74,10 @@ package struct TombstoneGC {
 
     static let maxRounds = 8
 
-    package init(now: Instant) { (nextPoll, nextEarlyPoll) = (now, now) }
+    package init(now: Instant) {
+        nextPoll = now
+        nextEarlyPoll = now
+    }
 
     /// Number of running and queued rounds.
     package var inProgressCount: Int { rounds.count + agreedRounds.count + queue.count }

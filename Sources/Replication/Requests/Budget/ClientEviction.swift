@@ -14,8 +14,10 @@ package struct ClientEviction {
         let isBlocking: Bool
 
         package init(session: UInt64, bytes: Int, progress: UInt64, isBlocking: Bool) {
-            (self.session, self.bytes) = (session, bytes)
-            (self.progress, self.isBlocking) = (progress, isBlocking)
+            self.session = session
+            self.bytes = bytes
+            self.progress = progress
+            self.isBlocking = isBlocking
         }
     }
 
@@ -44,21 +46,25 @@ package struct ClientEviction {
         among clients: [Client], _ budget: MemoryBudget, at now: Instant, close: (Client) -> Int
     ) -> Bool {
         var remaining = Dictionary(uniqueKeysWithValues: clients.map { ($0.session, $0) })
-        var (bytes, limit) = (budget.bytes, budget.limit)
+        var bytes = budget.bytes
+        var limit = budget.limit
         let sizes = clients.map { (bytes: budget.bytes(ofSession: $0.session), id: $0.session) }
         if now - lastEviction > Self.stallTimeout * 2 { timeout = Self.stallTimeout }
         for client in stalled(among: clients, budget, at: now) where bytes > limit / 4 {
-            (bytes, remaining[client.session]) = (close(client), nil)
+            bytes = close(client)
+            remaining[client.session] = nil
         }
         if remaining.count < clients.count {
-            (timeout, lastEviction) = (max(timeout / 2, Self.minTimeout), now)
+            timeout = max(timeout / 2, Self.minTimeout)
+            lastEviction = now
         }
         // One request or reply may exceed the budget.
         let largest = sizes.filter { remaining[$0.id] != nil }.max(by: <)
         limit += largest?.bytes ?? 0
         if bytes > limit {
             for client in ranked(remaining.values.filter(\.isBlocking), at: now) {
-                (bytes, remaining[client.session]) = (close(client), nil)
+                bytes = close(client)
+                remaining[client.session] = nil
                 if let largest, client.session == largest.id { limit -= largest.bytes }
                 if bytes <= limit { break }
             }

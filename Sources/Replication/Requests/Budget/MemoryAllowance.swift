@@ -43,9 +43,11 @@ package enum MemoryAllowance {
     ///
     /// - Parameter sizes: The bytes that each use holds now.
     package static func share(of bytes: Int, among sizes: [Int]) -> Int {
-        var (rest, shares) = (bytes, sizes.count + 1)
+        var rest = bytes
+        var shares = sizes.count + 1
         for size in sizes.sorted() where size < rest / shares {
-            (rest, shares) = (rest - size, shares - 1)
+            rest -= size
+            shares -= 1
         }
         return max(minShare, rest / shares)
     }

@@ -72,7 +72,9 @@ package struct MemoryBudget {
     private var users: [UInt64: String] = [:]
 
     package init(limit: Int, largeSize: Int = MemoryBudget.largeSize) {
-        (self.limit, usualLargeSize, minLargeSize) = (limit, largeSize, largeSize)
+        self.limit = limit
+        usualLargeSize = largeSize
+        minLargeSize = largeSize
     }
 
     package var bytes: Int { total.bytes }
@@ -115,7 +117,10 @@ package struct MemoryBudget {
     @discardableResult
     package mutating func release(_ holder: MemoryHolder) -> Waiter? {
         guard let holding = self[holder] else { return nil }
-        update(holder) { ($0.bytes, $0.isWaiting) = (0, false) }
+        update(holder) {
+            $0.bytes = 0
+            $0.isWaiting = false
+        }
         guard holding.isWaiting else { return nil }
         let index = queues[holding.user]?.waiters.firstIndex { $0.holder == holder }
         return index.flatMap { dequeue(at: $0, of: holding.user) }
@@ -297,6 +302,9 @@ extension MemoryBudget {
             total.latest = latest(of: total)
             pools[user, default: pool].latest = latest(of: pool)
         }
-        update(holder) { ($0.bytes, $0.isWaiting) = (max($0.bytes, bytes), false) }
+        update(holder) {
+            $0.bytes = max($0.bytes, bytes)
+            $0.isWaiting = false
+        }
     }
 }

@@ -25,7 +25,9 @@ package struct MemoryHolder: Hashable, Sendable {
     package let number: UInt64
 
     package init(_ use: Use, session: UInt64, number: UInt64 = 0) {
-        (self.use, self.session, self.number) = (use, session, number)
+        self.use = use
+        self.session = session
+        self.number = number
     }
 
     package init(_ use: Use, _ request: RequestID) {

@@ -41,5 +41,8 @@ package struct ReplySizes {
     }
 
     /// Forgets the measured sizes. Called every 100 ms, which bounds their number and their age.
-    package mutating func forget() { (ofValues, ofReads) = ([:], [:]) }
+    package mutating func forget() {
+        ofValues = [:]
+        ofReads = [:]
+    }
 }

@@ -8,7 +8,8 @@ package final class SharedPayloads {
         private let version: GrepvineVersion
 
         package init(_ key: GrepvineKey, _ version: GrepvineVersion) {
-            (self.key, self.version) = (key, version)
+            self.key = key
+            self.version = version
         }
     }
 
@@ -23,7 +24,8 @@ package final class SharedPayloads {
         private let owner: SharedPayloads
 
         fileprivate init(_ bytes: [UInt8], owner: SharedPayloads) {
-            (self.bytes, self.owner) = (bytes, owner)
+            self.bytes = bytes
+            self.owner = owner
             owner.size += bytes.count
         }
 

@@ -14,7 +14,8 @@ final class ExportFile {
         var info = stat()
         let exists = name.bytes.withPath { stat($0, &info) } == 0
         if exists, info.st_mode & S_IFMT != S_IFREG {
-            (path, partialPath) = (name, nil)
+            path = name
+            partialPath = nil
             descriptor = name.bytes.withPath { open($0, O_WRONLY | O_CLOEXEC) }
             guard descriptor >= 0 else { throw CommandError("\(name): \(systemError)") }
         } else {

@@ -37,7 +37,10 @@ struct BatchPipeline {
     ///   - offset: The position of the first batch in the input.
     ///   - line: The number of its first line.
     init(window: Int, offset: Int, line: Int, send: @escaping Send) {
-        (self.window, self.offset, self.line, self.send) = (window, offset, line, send)
+        self.window = window
+        self.offset = offset
+        self.line = line
+        self.send = send
     }
 
     /// Whether a batch that ends at `endOffset` must wait for the oldest one in flight.
@@ -56,7 +59,8 @@ struct BatchPipeline {
             Pending(
                 task: task, keyHashes: batch.keyHashes, bytes: offset..<endOffset,
                 lines: line..<nextLine))
-        (offset, line) = (endOffset, nextLine)
+        offset = endOffset
+        line = nextLine
     }
 
     /// Waits for the oldest batch; nil if none is in flight. A failure cancels the later ones.

@@ -27,7 +27,10 @@ final class BatchSender: @unchecked Sendable {
         client: GrepvineClient, nodes: [GrepvineAddress], template: IngestBatch,
         retries: RetryPolicy
     ) {
-        (self.client, self.nodes, self.template, self.retries) = (client, nodes, template, retries)
+        self.client = client
+        self.nodes = nodes
+        self.template = template
+        self.retries = retries
     }
 
     /// The number of batches to have in flight. It grows to two for each node while replies are
@@ -65,10 +68,12 @@ final class BatchSender: @unchecked Sendable {
         let firstTimeout = client.configuration.timeout
         var timeout = Backoff(from: firstTimeout, to: firstTimeout * 8)
         // Every attempt writes the same keys in the same order, so their counts do not add up.
-        var (stored, attempted) = (0, 0)
+        var stored = 0
+        var attempted = 0
         defer { addToTotals(stored: stored, of: attempted) }
         return try await retries.run { () throws(GrepvineError) in
-            let (node, start) = (nextNode(isOrdered), SystemClock.instant())
+            let node = nextNode(isOrdered)
+            let start = SystemClock.instant()
             defer { adjustWindow(latency: SystemClock.instant() - start) }
             var hasCounts = false
             do throws(GrepvineError) {

@@ -59,7 +59,8 @@ private struct Importer {
     init(_ invocation: Invocation, _ path: RawArgument, _ interruption: Interruption)
         throws(CommandError)
     {
-        (self.invocation, self.interruption) = (invocation, interruption)
+        self.invocation = invocation
+        self.interruption = interruption
         options = ImportOptions(invocation.values)
         if options.isText, options.keyField != nil {
             throw CommandError("--key cannot be used with --format lines")

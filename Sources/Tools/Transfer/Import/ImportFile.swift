@@ -25,7 +25,8 @@ struct ImportFile {
     init(
         _ input: ImportInput, size: Int, progress: (Int) throws(CommandError) -> Void = { _ in }
     ) throws(CommandError) {
-        (self.input, self.size) = (input, size)
+        self.input = input
+        self.size = size
         var line = 1
         for start in stride(from: 0, to: size, by: Self.blockSize) {
             let bytes = try input.read(start..<min(size, start + Self.blockSize))
@@ -91,7 +92,8 @@ struct LineRangeReader: ImportSource {
         guard !isFinished, offset < file.size else { return nil }
         var bytes = try file.rest(ofBlockAt: offset)
         if let last = bytes.dropFirst(max(0, end - 1 - offset)).firstIndex(of: .lineFeed) {
-            (bytes, isFinished) = (bytes[...last], true)
+            bytes = bytes[...last]
+            isFinished = true
         }
         offset += bytes.count
         return bytes

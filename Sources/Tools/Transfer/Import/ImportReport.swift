@@ -18,7 +18,8 @@ final class ImportReport {
 
     /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
     init(name: String, size: Int, _ invocation: Invocation) {
-        (self.name, self.invocation) = (name, invocation)
+        self.name = name
+        self.invocation = invocation
         progress = TransferProgress("document", totalBytes: size, on: invocation.console)
     }
 

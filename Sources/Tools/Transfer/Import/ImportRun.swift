@@ -20,7 +20,9 @@ final class ImportRun {
     private let sender: BatchSender
 
     init(_ options: ImportOptions, sender: BatchSender, report: ImportReport) {
-        (self.options, self.sender, self.report) = (options, sender, report)
+        self.options = options
+        self.sender = sender
+        self.report = report
     }
 
     /// Imports the lines of a source.
@@ -69,7 +71,8 @@ final class ImportRun {
     private func submit(
         _ lines: DocumentSplitter.Batch, to pipeline: inout BatchPipeline
     ) async throws(GrepvineError) {
-        let (batch, end) = (ImportBatch(lines, options), Int(lines.endOffset))
+        let batch = ImportBatch(lines, options)
+        let end = Int(lines.endOffset)
         pipeline.window = sender.window
         while pipeline.mustWait(batch, endOffset: end), let done = try await pipeline.next() {
             record(done)

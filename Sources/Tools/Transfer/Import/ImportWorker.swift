@@ -19,7 +19,10 @@ final class ImportWorker {
     private let name: String
 
     init(_ job: Job, file: ImportFile, run: ImportRun, jobs: JobCalls, hostName: String) {
-        (self.job, self.file, self.run, self.jobs) = (job, file, run, jobs)
+        self.job = job
+        self.file = file
+        self.run = run
+        self.jobs = jobs
         hostPrefix = String(decoding: hostName.utf8.prefix(40), as: UTF8.self) + ":"
         // Containers can have the same host name and process ID.
         name = "\(hostPrefix)\(getpid()):\(String(UInt32.random(in: 0...0xffffff), radix: 16))"
@@ -117,7 +120,8 @@ final class ImportWorker {
 
     /// Shows the job's totals, with this worker's part as far as it is acknowledged.
     private func showProgress(of lease: JobLease) {
-        let (stored, current) = (job.parts[lease.part], run.position)
+        let stored = job.parts[lease.part]
+        let current = run.position
         run.report.showProgress(
             documents: job.counts.applied - stored.counts.applied + current.counts.applied,
             bytes: job.position - stored.cursor + current.offset)

@@ -40,7 +40,8 @@ package struct TransferProgress: Sendable {
     /// first call are earlier work, which does not count towards the rates.
     mutating func update(items: Int, bytes: Int) {
         earlier = earlier ?? (items, bytes)
-        (itemCount, self.bytes) = (items, bytes)
+        itemCount = items
+        self.bytes = bytes
     }
 
     /// Returns the text to write to standard error, or nil if no update is due yet.
@@ -77,7 +78,8 @@ package struct TransferProgress: Sendable {
 
     private func text(at now: Int64) -> String {
         let seconds = Double(max(1, now - start)) / 1e9
-        let (items, size) = (itemCount - (earlier?.items ?? 0), bytes - (earlier?.bytes ?? 0))
+        let items = itemCount - (earlier?.items ?? 0)
+        let size = bytes - (earlier?.bytes ?? 0)
         if total == nil, totalBytes > 0 { return bar(bytesPerSecond: Double(size) / seconds) }
         var text = total.map { "\(itemCount.grouped) of \(counted($0))" } ?? counted(itemCount)
         text += ", \(ByteSizeFormat.approximate(bytes))"

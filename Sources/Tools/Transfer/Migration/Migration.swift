@@ -113,7 +113,8 @@ struct Migration {
         _ scanner: SourceScanner, at address: GrepvineAddress, with writer: MigrationWriter,
         _ report: inout MigrationReport
     ) async -> Bool {
-        var (batch, nextRead) = ([SourceKey](), SystemClock.instant())
+        var batch = [SourceKey]()
+        var nextRead = SystemClock.instant()
         while true {
             let delay = nextRead - SystemClock.instant()
             async let following = Self.read(scanner, after: delay)

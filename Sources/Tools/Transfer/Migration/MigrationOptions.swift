@@ -45,7 +45,8 @@ struct MigrationOptions: Sendable {
     init(_ values: ResolvedSettings, _ console: Console) throws(CommandError) {
         guard let source = values[.from] else { throw Self.noSource }
         let url = try RedisURL(source)
-        (address, database) = (url.address, url.database)
+        address = url.address
+        database = url.database
         tls = try Self.tls(url, values)
         login = try Self.login(url, values, console)
         timeout = values[.fromTimeout]

@@ -20,7 +20,10 @@ struct SourceError: Error {
     let kind: Kind
     let message: String
 
-    init(_ kind: Kind, _ message: String) { (self.kind, self.message) = (kind, message) }
+    init(_ kind: Kind, _ message: String) {
+        self.kind = kind
+        self.message = message
+    }
 
     /// Creates the error for a reply that is an error or has the wrong shape.
     init(reply: RESPValue, to command: String) {
@@ -62,7 +65,8 @@ final class SourceConnection {
     private init(_ peer: SocketAddress, _ options: MigrationOptions) throws(SourceError) {
         let limit = max(options.maxKeySize, Self.maxReplySize) + (1 << 20)
         connection = try Self.reaching { try Connection(to: peer, inputLimit: limit) }
-        (timeout, isStopped) = (options.timeout, options.interruption.test)
+        timeout = options.timeout
+        isStopped = options.interruption.test
         guard connection.isConnecting else { return }
         try wait(for: POLLOUT)
         try Self.reaching { try connection.finishConnecting() }

@@ -52,7 +52,9 @@ final class SourceScanner: @unchecked Sendable {
     private var requested = 0
 
     init(_ address: GrepvineAddress, _ state: SourceState, _ options: MigrationOptions) {
-        (self.address, initial, self.options) = (address, state, options)
+        self.address = address
+        initial = state
+        self.options = options
         databases = options.databases(of: state)[...]
     }
 
@@ -72,7 +74,8 @@ final class SourceScanner: @unchecked Sendable {
         let connection = try connected(to: found.first?.database ?? databases[databases.startIndex])
         if found.isEmpty { try scan(connection) }
         if requested == 0 { request(connection) }
-        var (batch, bytes) = ([SourceKey](), 0)
+        var batch = [SourceKey]()
+        var bytes = 0
         for var key in found.prefix(min(requested, options.batchSize))
         where bytes < Self.maxBatchBytes && self.connection != nil {
             do {
@@ -90,7 +93,11 @@ final class SourceScanner: @unchecked Sendable {
         return batch
     }
 
-    private func disconnect() { (connection, selected, requested) = (nil, 0, 0) }
+    private func disconnect() {
+        connection = nil
+        selected = 0
+        requested = 0
+    }
 
     private func connected(to database: Int) throws(SourceError) -> SourceConnection {
         let source: SourceConnection
@@ -141,7 +148,8 @@ final class SourceScanner: @unchecked Sendable {
                 default: Self.maxBatchBytes / 32
                 }
         }
-        (found, cursor) = (keys[...], next)
+        found = keys[...]
+        cursor = next
         if next == Array("0".utf8) { databases.removeFirst() }
     }
 

@@ -178,7 +178,8 @@ extension MsgpackReader {
     private mutating func readGrouping() throws(MsgpackError) -> GrepGrouping? {
         if try readNilIfPresent() { return nil }
         try enterArray(2)
-        let (kind, argument) = (try readCount(), try readString())
+        let kind = try readCount()
+        let argument = try readString()
         switch (kind, Int64(argument)) {
         case (0, _): return .total
         case (1, _): return .jsonPath(argument)
@@ -295,7 +296,8 @@ extension MsgpackReader {
 
     private mutating func readNodeSearch() throws(MsgpackError) -> NodeSearchStats {
         try enterArray(2 + SearchStats.fieldCount)
-        let (node, name) = (try readNodeID(), try readString())
+        let node = try readNodeID()
+        let name = try readString()
         var numbers: [UInt64] = []
         for _ in 0..<SearchStats.fieldCount { numbers.append(try readUInt()) }
         return NodeSearchStats(node: node, name: name, stats: SearchStats(fields: numbers))

@@ -78,9 +78,14 @@ extension JobPart: WireStruct {
         _ counts: JobCounts
     ) {
         self.init(range: start..<start + length)
-        (self.cursor, self.state, self.counts) = (cursor, state, counts)
-        (self.worker, self.token, self.availableAt) = (worker, token, availableAt)
-        (self.attempts, self.failures) = (attempts, failures)
+        self.cursor = cursor
+        self.state = state
+        self.counts = counts
+        self.worker = worker
+        self.token = token
+        self.availableAt = availableAt
+        self.attempts = attempts
+        self.failures = failures
     }
 }
 

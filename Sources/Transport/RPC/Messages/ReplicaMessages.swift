@@ -68,7 +68,8 @@ package struct WriteMessage {
         case 2: message = WriteMessage(ballot: version)
         default: return nil
         }
-        (message.admission, message.isWeak) = (admission, header & 0xf == 3)
+        message.admission = admission
+        message.isWeak = header & 0xf == 3
         return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(replies))...]))
     }
 }
@@ -258,7 +259,8 @@ package struct ReadReplyMessage {
         guard header >> 18 == 0,
             let state = ReplicaReadReply.State(rawValue: UInt8(truncatingIfNeeded: header >> 8))
         else { return nil }
-        let (version, isRecovering) = (body.version(at: 8), header & 1 << 16 != 0)
+        let version = body.version(at: 8)
+        let isRecovering = header & 1 << 16 != 0
         var reply = ReplicaReadReply(version: version, state: state, isRecovering: isRecovering)
         if state == .absent {
             guard version.origin == 0 else { return nil }

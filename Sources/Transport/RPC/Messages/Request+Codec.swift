@@ -200,7 +200,8 @@ extension Request {
         case .changesNext: self = .changesNext(stream: try reader.readUInt())
         case .changesCancel: self = .changesCancel(stream: try reader.readUInt())
         case .statistics:
-            let (prefix, limit) = (try reader.readKeyPrefix(), try reader.readCount())
+            let prefix = try reader.readKeyPrefix()
+            let limit = try reader.readCount()
             self = .statistics(
                 StatisticsQuery(prefix: prefix, limit: limit, includesSizes: try reader.readBool()))
         case .topology: self = .topology

@@ -27,8 +27,10 @@ extension Topology: MsgpackMessage {
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Topology {
         try reader.enterArray(exactly: 11)
-        let (cluster, clusterID) = (try reader.readString(), try reader.readNodeID())
-        let (epoch, replicas) = (try reader.readUInt(), try reader.readCount())
+        let cluster = try reader.readString()
+        let clusterID = try reader.readNodeID()
+        let epoch = try reader.readUInt()
+        let replicas = try reader.readCount()
         var members = try reader.readList { (reader) throws(MsgpackError) in try reader.readMember()
         }
         let indexes = try reader.readPackedNumbers()

@@ -50,7 +50,8 @@ struct JournalActivationTests {
     @Test("a link that comes up activates the peer")
     func linkUp() {
         let reader = JournalReader()
-        let (owner, peer) = (reader.owner, reader.cluster.nodes[1].node.id)
+        let owner = reader.owner
+        let peer = reader.cluster.nodes[1].node.id
         owner.node.handle(.linkDown(peer), at: owner.now)
         reader.subscribe()
         owner.node.handle(.linkUp(peer), at: owner.now)
@@ -81,7 +82,8 @@ struct JournalActivationTests {
     @Test("recovery is not journaled, and raises the floor")
     func recovery() throws {
         let reader = JournalReader { $0.timeouts.operation = .milliseconds(100) }
-        let (cluster, owner) = (reader.cluster, reader.owner)
+        let cluster = reader.cluster
+        let owner = reader.owner
         reader.send(JournalActivationMessage(remaining: .seconds(60)))
         cluster.delayed = nil
         cluster.run(for: .milliseconds(700))
@@ -100,7 +102,8 @@ struct JournalActivationTests {
     @Test("a purge that a recovering replica has missed raises the floor, even if it is empty")
     func missedPurge() throws {
         let reader = JournalReader()
-        let (owner, partition) = (reader.owner, Partition(of: GrepvineKey("a")))
+        let owner = reader.owner
+        let partition = Partition(of: GrepvineKey("a"))
         reader.subscribe()
         reader.advance(.milliseconds(100))
         try resetPartitionStates(on: owner)

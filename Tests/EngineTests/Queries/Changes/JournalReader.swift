@@ -70,7 +70,8 @@ final class JournalReader {
     {
         var message = JournalInspectMessage(position: position, keys: keys)
         if let enteredAt {
-            (message.firstOffset, message.priorClock) = (enteredAt, owner.node.context.clock.latest)
+            message.firstOffset = enteredAt
+            message.priorClock = owner.node.context.clock.latest
         }
         send(message)
         return inspected.take()?.items ?? []

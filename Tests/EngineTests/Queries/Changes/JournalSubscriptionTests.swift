@@ -54,8 +54,9 @@ struct JournalSubscriptionTests {
     func model(seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)
         let reader = JournalReader()
-        var (id, model, seen):
-            (UInt64, [GrepvineKey: GrepvineVersion], [GrepvineKey: GrepvineVersion]) = (1, [:], [:])
+        var id: UInt64 = 1
+        var model: [GrepvineKey: GrepvineVersion] = [:]
+        var seen: [GrepvineKey: GrepvineVersion] = [:]
         let filter = ChangeFilter(prefix: Array("1".utf8))
         reader.subscribe(filter, maxEntries: 3)
         for _ in 0..<1000 {

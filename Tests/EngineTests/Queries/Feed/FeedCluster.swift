@@ -19,7 +19,10 @@ final class FeedCluster {
         /// Whether each batch is followed by a request for the next.
         var isPolling = true
 
-        init(node: Int, session: UInt64) { (self.node, self.session) = (node, session) }
+        init(node: Int, session: UInt64) {
+            self.node = node
+            self.session = session
+        }
 
         var events: [ChangeEvent] { batches.flatMap(\.events) }
         var cursor: String { batches.last?.cursor ?? "" }
@@ -102,7 +105,8 @@ final class FeedCluster {
 
     func request(_ request: Request, at node: Int = 0) {
         writes += 1
-        let (test, id) = (nodes[node], RequestID(session: 1, number: writes))
+        let test = nodes[node]
+        let id = RequestID(session: 1, number: writes)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
         _ = cluster.exchange()
     }
@@ -160,7 +164,8 @@ final class FeedCluster {
     }
 
     private func send(_ request: Request, for reader: Reader) {
-        let (test, id) = (nodes[reader.node], RequestID(session: reader.session, number: 1))
+        let test = nodes[reader.node]
+        let id = RequestID(session: reader.session, number: 1)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
     }
 

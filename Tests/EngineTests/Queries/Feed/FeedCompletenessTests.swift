@@ -59,7 +59,8 @@ struct FeedCompletenessTests {
     @Test("journals become complete before a reader stops as caught up, also without equal records")
     func shortRuns() throws {
         let feed = FeedCluster {
-            ($0.repair.gracePeriod, $0.timeouts.operation) = (.seconds(60), .milliseconds(500))
+            $0.repair.gracePeriod = .seconds(60)
+            $0.timeouts.operation = .milliseconds(500)
         }
         for node in 0..<3 { feed.store("a", "v", feed.nextVersion, on: [node]) }
         var cursor = feed.close(feed.open())
@@ -76,7 +77,8 @@ struct FeedCompletenessTests {
     @Test("a partition that differs is no match when it moves away before the recheck")
     func movedBeforeRecheck() {
         let cluster = ThreeNodeCluster { $0.repair.gracePeriod = .seconds(1) }
-        let (test, peer) = (cluster.nodes[0], cluster.nodes[1].node.id)
+        let test = cluster.nodes[0]
+        let peer = cluster.nodes[1].node.id
         cluster.run(for: .milliseconds(200))
         cluster.store("a", on: [0])
         let storedAt = test.now.instant

@@ -143,7 +143,8 @@ struct FeedFaultTests {
     func laggingOwner() {
         let feed = FeedCluster()
         let first = feed.open()
-        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        let older = feed.nextVersion
+        let newer = feed.nextVersion
         feed.store("a", "2", newer, on: [0, 1])
         feed.run()
         let cursor = feed.close(first)
@@ -159,7 +160,8 @@ struct FeedFaultTests {
         let feed = FeedCluster()
         let first = feed.open()
         if knowsIt { feed.disconnect(2) } else { feed.cluster.isolated = [2] }
-        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        let older = feed.nextVersion
+        let newer = feed.nextVersion
         feed.store("a", "1", older, on: [2])
         feed.store("b", "1", older, on: [2])
         feed.store("a", "2", newer, on: [0, 1])
@@ -207,7 +209,8 @@ struct FeedFaultTests {
     func unreadableValue() {
         let feed = FeedCluster()
         let reader = feed.open(isPolling: false) {
-            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+            $0.includesValues = true
+            $0.maxBatchEvents = 1
         }
         feed.set("first", "v")
         feed.run()
@@ -229,13 +232,15 @@ struct FeedFaultTests {
     func valueInFlight() {
         let feed = FeedCluster()
         let reader = feed.open(isPolling: false) {
-            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+            $0.includesValues = true
+            $0.maxBatchEvents = 1
         }
         feed.set("first", "v")
         feed.run()
         // The stream gets the entry, but its read finds no record, as when a joining owner is the
         // first to store a write.
-        let (partition, version) = (Partition(of: GrepvineKey("a")), feed.nextVersion)
+        let partition = Partition(of: GrepvineKey("a"))
+        let version = feed.nextVersion
         feed.store("a", "v", version, on: [2])
         feed.run()
         feed.nodes[2].node.withReplica { replica, _ in _ = replica.drop(partition) }
@@ -252,11 +257,13 @@ struct FeedFaultTests {
     func lostValue() {
         let feed = FeedCluster()
         let reader = feed.open(isPolling: false) {
-            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+            $0.includesValues = true
+            $0.maxBatchEvents = 1
         }
         feed.set("first", "v")
         feed.run(for: .milliseconds(600))
-        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        let older = feed.nextVersion
+        let newer = feed.nextVersion
         feed.store("a", "2", newer, on: [2])
         feed.run()
         feed.store("a", "1", older, on: [0, 1])
@@ -274,10 +281,12 @@ struct FeedFaultTests {
     @Test("a version whose read failed follows the older one that was delivered instead (rule F3)")
     func fallbackAfterFailedRead() {
         let feed = FeedCluster()
-        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        let older = feed.nextVersion
+        let newer = feed.nextVersion
         feed.store("a", "2", newer, on: [1, 2])
         let reader = feed.open(isPolling: false) {
-            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+            $0.includesValues = true
+            $0.maxBatchEvents = 1
         }
         feed.set("first", "v")
         feed.run()
@@ -354,7 +363,8 @@ struct FeedFaultTests {
         feed.run(for: .milliseconds(200))
         #expect(later.lines.sorted() == ["end", "gap unsearched", "hit b"])
         grep = GrepQuery("")
-        (grep.target, grep.output) = (.unreadableValues, .keys)
+        grep.target = .unreadableValues
+        grep.output = .keys
         let refused = feed.open { $0.grep = grep }
         #expect(refused.failure?.code == .badRequest)
     }

@@ -19,7 +19,8 @@ struct FeedMemoryTests {
         let feed = cluster(limit: 1 << 20, owners: [1])
         let readers = (0..<6).map { _ in
             feed.open {
-                ($0.includesValues, $0.grep) = (!isGrep, isGrep ? GrepQuery("needle") : nil)
+                $0.includesValues = !isGrep
+                $0.grep = isGrep ? GrepQuery("needle") : nil
             }
         }
         for key in ["a", "b"] { feed.set(key, Self.value) }
@@ -29,9 +30,8 @@ struct FeedMemoryTests {
         feed.run(for: .milliseconds(200))
         #expect(readers.allSatisfy { $0.events.count == 2 && $0.gaps.isEmpty })
         #expect(feed.peakMemory < 5 * Self.value.utf8.count)
-        let (delays, bytes) = (
-            feed.nodes[0].node.context.budget.delays, feed.nodes[0].node.context.budget.bytes
-        )
+        let delays = feed.nodes[0].node.context.budget.delays
+        let bytes = feed.nodes[0].node.context.budget.bytes
         #expect(delays > 0 && bytes == 0)
     }
 

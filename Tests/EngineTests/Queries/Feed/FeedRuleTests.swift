@@ -18,7 +18,8 @@ private func state(_ seconds: Int, _ kind: GrepvineChange.Kind = .set) -> Change
 struct FeedCursorTests {
     @Test("a cursor is valid only unchanged, and in its own cluster")
     func cursor() throws {
-        let (cluster, node) = (NodeID(high: 9, low: 9), NodeID(high: 1, low: 2))
+        let cluster = NodeID(high: 9, low: 9)
+        let node = NodeID(high: 1, low: 2)
         var cursor = FeedCursor(
             epoch: 3, readAt: time(5), lastFlush: state(6).version, startIntersection: 2)
         cursor.sources = [
@@ -40,7 +41,8 @@ struct FeedCursorTests {
     func ancientAge() throws {
         var query = GrepQuery("a")
         query.filter.notBefore = time(-5)
-        let (cluster, position) = (NodeID(high: 9, low: 9), GrepPosition(key: GrepvineKey("k")))
+        let cluster = NodeID(high: 9, low: 9)
+        let position = GrepPosition(key: GrepvineKey("k"))
         let text = GrepCursor.text(at: position, of: query, cluster: cluster)
         let cursor = try GrepCursor(text, for: query, cluster: cluster)
         #expect(cursor == GrepCursor(position, notBefore: GrepvineTime(milliseconds: 0)))
@@ -94,8 +96,10 @@ struct InspectionRuleTests {
         var copied = reply(change)
         copied.item.wasJournaled = false
         #expect(verdict(change, copied) == .deliver)
-        var (unread, lost) = (reply(state(201)), reply(change))
-        (unread.item.isUnread, lost.item.floor) = (true, nil)
+        var unread = reply(state(201))
+        var lost = reply(change)
+        unread.item.isUnread = true
+        lost.item.floor = nil
         #expect(verdict(change, unread) == .superseded(by: state(201)))
         #expect(verdict(change, lost) == .deliver)
     }
@@ -126,7 +130,8 @@ struct InspectionRuleTests {
 
     @Test("an expiry from before the start is dropped only in favour of a later version")
     func expiryBeforeStart() {
-        let (expired, later) = (state(60, .expire), state(70))
+        let expired = state(60, .expire)
+        let later = state(70)
         #expect(verdict(expired, reply(expired), reply(expired)) == .deliver)
         #expect(verdict(expired, reply(later), reply(later)) == .drop)
     }
@@ -173,7 +178,8 @@ struct CompletenessRuleTests {
 
     @Test("a restarted journal needs a member of every quorum, after the writes in flight")
     func quorum() {
-        var (first, second) = (source(1, isComplete: true), source(2, isComplete: true))
+        var first = source(1, isComplete: true)
+        var second = source(2, isComplete: true)
         var restarted = source(3, isComplete: false)
         #expect(!admits(restarted, by: first, second))
         restarted.evidence?.settled.insert(partition)
@@ -187,7 +193,8 @@ struct CompletenessRuleTests {
 
     @Test("one complete journal is enough if it has had the same records")
     func match() {
-        var (complete, restarted) = (source(1, isComplete: true), source(3, isComplete: false))
+        var complete = source(1, isComplete: true)
+        var restarted = source(3, isComplete: false)
         restarted.evidence?.matches[complete.node] = PartitionSet([partition])
         #expect(admits(restarted, by: complete))
         #expect(!admits(restarted, by: source(1, isComplete: false), source(2, isComplete: true)))

@@ -15,7 +15,8 @@ struct FeedStreamTests {
         let feed = FeedCluster()
         feed.set("p/old", "0")
         let reader = feed.open {
-            ($0.prefix, $0.includesValues) = (Array("p/".utf8), true)
+            $0.prefix = Array("p/".utf8)
+            $0.includesValues = true
         }
         #expect(reader.batches.first?.cursor != nil && reader.isCaughtUp)
         // The first writes are inspected, and the later ones are decided by the stream's table.
@@ -56,7 +57,8 @@ struct FeedStreamTests {
         let feed = FeedCluster()
         for key in ["a", "b", "c"] { feed.set(key, "1") }
         let reader = feed.open(.existing, isPolling: false) {
-            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+            $0.includesValues = true
+            $0.maxBatchEvents = 1
         }
         // The listing has `c` under its old version, and the read finds the new one.
         feed.set("c", "2")
@@ -88,7 +90,8 @@ struct FeedStreamTests {
     @Test("an expiry is reported once, and only on request", .long)
     func expiries() {
         let feed = FeedCluster()
-        let (plain, expiring) = (feed.open(), feed.open { $0.includesExpiries = true })
+        let plain = feed.open()
+        let expiring = feed.open { $0.includesExpiries = true }
         let cursor = plain.cursor
         feed.set("a", "1", ttl: .milliseconds(300))
         feed.run()
@@ -103,7 +106,8 @@ struct FeedStreamTests {
         let cursor = feed.close(feed.open())
         for index in 0..<12 { feed.set("k\(index)", String(repeating: "v", count: 1000)) }
         let reader = feed.open(.cursor(cursor)) {
-            ($0.includesValues, $0.maxBatchBytes) = (true, 2500)
+            $0.includesValues = true
+            $0.maxBatchBytes = 2500
         }
         #expect(reader.events.count == 12 && reader.batches.allSatisfy { $0.events.count <= 3 })
     }
@@ -115,7 +119,8 @@ struct FeedStreamTests {
         for index in 0..<30 { feed.set("small\(index)", "v") }
         for index in 0..<20 { feed.set("large\(index)", String(repeating: "v", count: 3000)) }
         let reader = feed.open(.cursor(cursor), isPolling: false) {
-            ($0.includesValues, $0.maxBatchBytes) = (true, 2500)
+            $0.includesValues = true
+            $0.maxBatchBytes = 2500
         }
         #expect(try #require(feed.stream(of: reader)).reads.heldBytes <= 6000)
         reader.isPolling = true
@@ -126,7 +131,8 @@ struct FeedStreamTests {
     @Test("a slow reader of the existing keys keeps its grep, which ends with the stream")
     func slowListing() {
         let feed = FeedCluster {
-            ($0.timeouts.idleStream, $0.limits.searchBatchSize) = (.milliseconds(500), 4)
+            $0.timeouts.idleStream = .milliseconds(500)
+            $0.limits.searchBatchSize = 4
         }
         for index in 0..<40 { feed.set("k\(index)", "v") }
         let reader = feed.open(.existing, isPolling: false) { $0.maxBatchEvents = 1 }
@@ -145,7 +151,8 @@ struct FeedStreamTests {
     func forgedCursor(extreme: Int64) throws {
         let feed = FeedCluster()
         let cluster = try #require(feed.nodes[0].topology).clusterID
-        let (time, bits) = (GrepvineTime(milliseconds: extreme), UInt64(bitPattern: extreme))
+        let time = GrepvineTime(milliseconds: extreme)
+        let bits = UInt64(bitPattern: extreme)
         let healthy = feed.open()
         var cursor = try FeedCursor(healthy.cursor, cluster: cluster)
         cursor.readAt = time
@@ -181,7 +188,8 @@ struct FeedStreamTests {
     @Test("a stream ends with its connection or when idle, and no other session can read it")
     func release() {
         let feed = FeedCluster { $0.timeouts.idleStream = .milliseconds(500) }
-        let (closed, idle) = (feed.open(), feed.open(isPolling: false))
+        let closed = feed.open()
+        let idle = feed.open(isPolling: false)
         let thief = feed.open(isPolling: false)
         thief.batches = idle.batches
         feed.poll(thief)

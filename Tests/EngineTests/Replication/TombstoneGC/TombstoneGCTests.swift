@@ -120,17 +120,16 @@ struct LostPurgeResultTests {
     @Test("an owner that misses the result of a round purges without a scheduled comparison (T4)")
     func lostResult() {
         let cluster = ThreeNodeCluster {
-            ($0.repair.interval, $0.timeouts.operation) = (.seconds(600), .milliseconds(500))
+            $0.repair.interval = .seconds(600)
+            $0.timeouts.operation = .milliseconds(500)
         }
         _ = cluster.call([["SET", "k", "v"]])
         _ = cluster.call([["DEL", "k"]])
         cluster.run(for: .seconds(2))
-        let (partition, limit) = (
-            Partition(of: GrepvineKey("k")), HybridTimestamp(cluster.nodes[1].now.wall)
-        )
-        let (proposal, coordinator) = (
-            HorizonProposeMessage(partition: partition, limit: limit), cluster.nodes[1]
-        )
+        let partition = Partition(of: GrepvineKey("k"))
+        let limit = HybridTimestamp(cluster.nodes[1].now.wall)
+        let proposal = HorizonProposeMessage(partition: partition, limit: limit)
+        let coordinator = cluster.nodes[1]
         for test in [cluster.nodes[0], cluster.nodes[2]] {
             let header = FrameHeader(kind: HorizonProposeMessage.kind.rawValue, requestID: 1)
             proposal.encoded().withUnsafeBytes {
@@ -152,7 +151,8 @@ struct LostPurgeResultTests {
         for command in [["SET", "{k}kept", "v"], ["SET", "k", "v"], ["DEL", "k"]] {
             _ = cluster.call([command])
         }
-        let (partition, owner) = (Partition(of: GrepvineKey("k")), cluster.nodes[0])
+        let partition = Partition(of: GrepvineKey("k"))
+        let owner = cluster.nodes[0]
         var limits: [HybridTimestamp] = []
         for round: UInt64 in 1...2 {
             cluster.run(for: .seconds(1))

@@ -18,7 +18,8 @@ struct BackgroundSpanTests {
 
     @Test("a hint replay is one trace, however many hints it sends")
     func hintReplay() throws {
-        let (first, third) = (test.nodes[0], test.nodes[2].node.id)
+        let first = test.nodes[0]
+        let third = test.nodes[2].node.id
         first.node.handle(.linkDown(third), at: first.now)
         _ = test.cluster.call((0..<300).map { ["SET", "k\($0)", "v"] })
         first.node.handle(.linkUp(third), at: first.now)

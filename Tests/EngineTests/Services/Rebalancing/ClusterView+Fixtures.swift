@@ -24,7 +24,8 @@ extension ClusterView {
     static func healthy(_ topology: Topology) -> ClusterView {
         var view = ClusterView(topology)
         var report = RebalanceReport()
-        (report.flags, report.epoch) = (.isVoter, topology.epoch)
+        report.flags = .isVoter
+        report.epoch = topology.epoch
         for member in topology.members {
             view.reachable.insert(member.id)
             view.reports[member.id] = report

@@ -51,7 +51,8 @@ struct EpochCheckTests {
 
     /// Delivers a request from the first node, and returns the bodies of the frames sent to it.
     private func replies(to body: [UInt8], _ kind: PeerMessageKind, epoch: UInt64) -> [[UInt8]] {
-        let (sender, test) = (cluster.nodes[0].node.id, cluster.nodes[1])
+        let sender = cluster.nodes[0].node.id
+        let test = cluster.nodes[1]
         let header = FrameHeader(kind: kind.rawValue, requestID: 9, epoch: epoch)
         body.withUnsafeBytes {
             test.node.handle(.frame(header, body: $0, from: sender), at: test.now)

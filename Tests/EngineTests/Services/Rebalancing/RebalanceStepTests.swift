@@ -108,10 +108,13 @@ struct RebalanceStepTests {
         var draft = TopologyDraft(ClusterView.healthy(members: 3).topology)
         draft.replicas = 2
         draft.replan()
-        let (start, first) = (ClusterView.healthy(draft.build()), Partition(number: 0))
+        let start = ClusterView.healthy(draft.build())
+        let first = Partition(number: 0)
         let holder = start.topology.holder(of: first)
         #expect(begun(start).contains(first))
-        var (witnessed, outdated, unknown) = (start, start, start)
+        var witnessed = start
+        var outdated = start
+        var unknown = start
         witnessed.reports[holder]?.witnessed.insert(first)
         outdated.reports[holder]?.epoch -= 1
         unknown.reports[holder] = nil

@@ -49,9 +49,8 @@ struct RemovalTests {
         "quorums intersect the earlier ones, or the removal is refused (M5)", .long,
         arguments: 2...7, [false, true])
     func intersection(replicas: Int, isOneByOne: Bool) throws {
-        let (start, majority) = (
-            ClusterView.healthy(members: replicas, replicas: replicas), replicas / 2 + 1
-        )
+        let start = ClusterView.healthy(members: replicas, replicas: replicas)
+        let majority = replicas / 2 + 1
         var view = start
         for count in 1..<replicas {
             let (dead, change) = Self.removal(
@@ -62,7 +61,8 @@ struct RemovalTests {
             }
             view = try dead.starting(change)
             let quorum = view.topology.repliesNeeded(at: .quorum, for: Self.partition)
-            let (owners, holders) = (replicas - count, majority - count)
+            let owners = replicas - count
+            let holders = majority - count
             #expect(quorum + holders > owners && quorum <= min(owners, majority))
             #expect(view.topology.isUniform(Self.partition) == (quorum == owners / 2 + 1))
         }
@@ -162,7 +162,8 @@ struct RemovalTests {
 
     @Test("the time until an automatic removal starts again after an outage or a pause")
     func timer() {
-        var (timer, now) = (AutoRemovalTimer(), Instant.start)
+        var timer = AutoRemovalTimer()
+        var now = Instant.start
         func hasRun(after seconds: [Int], isPossible: Bool = true) -> Bool {
             for interval in seconds {
                 now = now + .seconds(interval)

@@ -51,7 +51,8 @@ struct TopologyRegisterTests {
             cluster.delayed = link
             _ = cluster.exchange()
         }
-        (cluster.isolated, cluster.delayed) = ([0], nil)
+        cluster.isolated = [0]
+        cluster.delayed = nil
         _ = cluster.exchange()
         try #require(votes(at: 0)?.accepted != nil && votes(at: 1)?.accepted != nil)
         try #require(decisions == [nil, nil, nil])
@@ -79,10 +80,12 @@ struct TopologyRegisterTests {
             if decisions[proposer] == nil { propose(at: proposer) }
             // One node is cut off, and the other two get through one round trip at most.
             let link = links[Int.random(in: links.indices, using: &generator)]
-            (cluster.isolated, cluster.delayed) = ([3 - link.0 - link.1], link)
+            cluster.isolated = [3 - link.0 - link.1]
+            cluster.delayed = link
             _ = cluster.exchange()
         }
-        (cluster.isolated, cluster.delayed) = ([], nil)
+        cluster.isolated = []
+        cluster.delayed = nil
         for index in [0, 1, 2, 0, 1, 2] where decisions[index] == nil {
             propose(at: index)
             _ = cluster.exchange()

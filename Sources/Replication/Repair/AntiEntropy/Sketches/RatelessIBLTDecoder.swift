@@ -60,9 +60,8 @@ package struct RatelessIBLTDecoder: Sendable {
 
     /// Subtracts a decoded entry from its remaining symbols below index `end`.
     private mutating func subtractDecoded(_ number: Int, before end: Int) {
-        let (entry, sign): (UInt64, Int64) = (
-            decoded[number].entry, decoded[number].isTheirs ? -1 : 1
-        )
+        let entry: UInt64 = decoded[number].entry
+        let sign: Int64 = decoded[number].isTheirs ? -1 : 1
         var mapping = decoded[number].mapping
         while mapping.index < UInt64(end) {
             let index = Int(mapping.index)

@@ -35,7 +35,8 @@ package enum ReconciliationEncoding: Hashable, Sendable {
         guard differing > 0, all > 0 else { return 0 }
         let share = min(1, Double(differing) / Double(all))
         // The first eight terms of the series for −ln(1 − share) / share.
-        var (power, mean) = (1.0, 0.0)
+        var power = 1.0
+        var mean = 0.0
         for term in 1...8 {
             mean += power / Double(term)
             power *= share
@@ -47,8 +48,10 @@ package enum ReconciliationEncoding: Hashable, Sendable {
     package static func difference(
         _ ours: [UInt64], _ theirs: [UInt64]
     ) -> (ours: [UInt64], theirs: [UInt64]) {
-        var (left, right) = (0, 0)
-        var (onlyOurs, onlyTheirs): ([UInt64], [UInt64]) = ([], [])
+        var left = 0
+        var right = 0
+        var onlyOurs: [UInt64] = []
+        var onlyTheirs: [UInt64] = []
         while left < ours.count || right < theirs.count {
             if right == theirs.count || (left < ours.count && ours[left] < theirs[right]) {
                 onlyOurs.append(ours[left])
