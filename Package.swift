@@ -173,31 +173,31 @@ let package = Package(
             name: "CatalogExample", dependencies: ["Grepvine", "GrepvineServer"],
             path: "Examples/Catalog/Sources/Catalog", swiftSettings: common),
         // C.
-        .target(name: "CPOSIX", dependencies: ["COpenSSL"], path: "Sources/CPOSIX"),
-        .target(name: "CLinux", dependencies: ["CPOSIX"], path: "Sources/CLinux"),
+        .target(name: "CPOSIX", dependencies: ["COpenSSL"], path: "Sources/C/CPOSIX"),
+        .target(name: "CLinux", dependencies: ["CPOSIX"], path: "Sources/C/CLinux"),
         .systemLibrary(
-            name: "CZlib", path: "Sources/CZlib", pkgConfig: "zlib",
+            name: "CZlib", path: "Sources/C/CZlib", pkgConfig: "zlib",
             providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]),
         .systemLibrary(
-            name: "COpenSSL", path: "Sources/COpenSSL", pkgConfig: "openssl",
+            name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         // Without pkg-config, because SwiftPM warns about a missing .pc file even in a dependent
         // that does not use the target.
         .target(
-            name: "CLua", path: "Sources/CLua",
+            name: "CLua", path: "Sources/C/CLua",
             linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
-        .target(name: "CTeddy", path: "Sources/CTeddy", cSettings: [.unsafeFlags(["-O2"])]),
-        .target(name: "CLines", path: "Sources/CLines", cSettings: [.unsafeFlags(["-O2"])]),
-        .systemLibrary(name: "CVectors", path: "Sources/CVectors"),
-        .systemLibrary(name: "CCompression", path: "Sources/CCompression"),
+        .target(name: "CTeddy", path: "Sources/C/CTeddy", cSettings: [.unsafeFlags(["-O2"])]),
+        .target(name: "CLines", path: "Sources/C/CLines", cSettings: [.unsafeFlags(["-O2"])]),
+        .systemLibrary(name: "CVectors", path: "Sources/C/CVectors"),
+        .systemLibrary(name: "CCompression", path: "Sources/C/CCompression"),
         // Needs only libcurl's headers: the library is loaded at run time (docs/design/node.md).
-        .target(name: "CCurl", path: "Sources/CCurl"),
+        .target(name: "CCurl", path: "Sources/C/CCurl"),
         // The C file embeds the folder (docs/design/front-ends.md).
-        .target(name: "CWebConsole", path: "Sources/CWebConsole", exclude: ["ui"]),
+        .target(name: "CWebConsole", path: "Sources/C/CWebConsole", exclude: ["ui"]),
         .systemLibrary(
-            name: "CMsgpackLibrary", path: "Sources/CMsgpackLibrary", pkgConfig: msgpackPackage,
+            name: "CMsgpackLibrary", path: "Sources/C/CMsgpackLibrary", pkgConfig: msgpackPackage,
             providers: [.brew(["msgpack"])]),
-        .target(name: "CMsgpack", dependencies: ["CMsgpackLibrary"], path: "Sources/CMsgpack"),
+        .target(name: "CMsgpack", dependencies: ["CMsgpackLibrary"], path: "Sources/C/CMsgpack"),
         // The simulator, which belongs to the tests.
         .target(
             name: "GrepvineSimulation", dependencies: nodeModules, path: "Tests/Simulation",

@@ -48,7 +48,7 @@ enum PortabilityCheck {
 
     /// Checks the lines of a C file that are outside the branches for Linux and for Darwin.
     static func violations(inC file: TextFile) -> [Violation] {
-        guard cFolders.contains(where: { file.path.hasPrefix("Sources/\($0)/") }),
+        guard cFolders.contains(where: { file.path.hasPrefix("Sources/C/\($0)/") }),
             ["c", "h"].contains(file.fileExtension)
         else { return [] }
         var isSpecific: [Bool] = []
@@ -115,7 +115,7 @@ struct PortabilityTests {
             ("#if !GREPVINE_LINUX\npipe2();\n#endif", 1), ("pipe(ends);  // not pipe2", 0),
         ])
     func findsC(_ text: String, _ count: Int) {
-        let file = TextFile(path: "Sources/CPOSIX/planted.c", text: text)
+        let file = TextFile(path: "Sources/C/CPOSIX/planted.c", text: text)
         #expect(PortabilityCheck.violations(inC: file).count == count)
     }
 }

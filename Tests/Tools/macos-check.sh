@@ -21,8 +21,8 @@ resources=$(swiftc -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*
 # Clang's own headers come first, because Apple's stddef.h does not compile inside a module.
 includes=(-nostdlibinc -isystem "$resources/clang/include"
     -isystem "$zig/lib/libc/include/any-darwin-any" -isystem "$work"
-    -ISources/{CPOSIX/include,CMsgpack/include,CMsgpackLibrary})
-files=(Sources/{CPOSIX,CMsgpack}/*.c Sources/{CZlib,COpenSSL}/*.h)
+    -ISources/C/{CPOSIX/include,CMsgpack/include,CMsgpackLibrary})
+files=(Sources/C/{CPOSIX,CMsgpack}/*.c Sources/C/{CZlib,COpenSSL}/*.h)
 for file in "${files[@]}"; do
     "${CC:-clang}" -target $target -x c -Wall -Werror -fsyntax-only \
         -Wno-pragma-once-outside-header -Wno-unused-function "${includes[@]}" "$file"
@@ -31,14 +31,14 @@ echo "${#files[@]} C files compile against the macOS headers"
 
 # SwiftPM generates the module maps of the targets that have C files.
 for name in CPOSIX CMsgpack; do
-    echo "module $name { header \"$PWD/Sources/$name/include/$name.h\" export * }"
+    echo "module $name { header \"$PWD/Sources/C/$name/include/$name.h\" export * }"
 done > "$work/module.modulemap"
 
 # frontend MODULE ARGUMENT…: without -O, the compiler would need SwiftOnoneSupport.
 frontend() {
     swiftc -frontend -module-name "$@" -O -parse-as-library -target $target -disable-objc-interop \
         -resource-dir "$resources" -module-cache-path "$work/cache" -I "$work" \
-        -ISources/{CZlib,COpenSSL,CMsgpackLibrary} $(printf -- '-Xcc %s ' "${includes[@]}") \
+        -ISources/C/{CZlib,COpenSSL,CMsgpackLibrary} $(printf -- '-Xcc %s ' "${includes[@]}") \
         -plugin-path "$resources/host/plugins"
 }
 

@@ -20,9 +20,9 @@ suites=(
 )
 
 mkdir "$work/CPOSIX.build"
-for source in Sources/CPOSIX/*.c; do
+for source in Sources/C/CPOSIX/*.c; do
     "${CC:-clang}" -std=c11 -pedantic -Wall -Wextra -Werror -O2 -fPIC -D_POSIX_C_SOURCE=200809L \
-        -DGREPVINE_POSIX_ONLY -ISources/CPOSIX/include -c "$source" \
+        -DGREPVINE_POSIX_ONLY -ISources/C/CPOSIX/include -c "$source" \
         -o "$work/CPOSIX.build/$(basename "$source").o"
 done
 printf '%s\n' "$work"/CPOSIX.build/*.o > "$work/objects"
