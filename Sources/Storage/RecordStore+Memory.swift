@@ -10,7 +10,7 @@ extension RecordStore {
     /// The part of the capacity that is not available for records.
     private var indexBytes: Int { tableBytes + searchIndexBudget() }
     private var tableBytes: Int {
-        index.bytes + evictor.history.bytes + evictor.ghosts.bytes
+        index.bytes + evictor.tableBytes
             + dictionaries.statistics.dictionaryBytes + yieldedBytes
     }
 
@@ -122,6 +122,8 @@ extension RecordStore {
         let segment = segments.maxSegmentSize
         return growth <= room && (size <= segment || size - 4 * segment <= room)
     }
+
+    func isEvictionUrgent(for size: Int) -> Bool { lastingBytes + size > evictionThresholds.hard }
 
     func needsRoom(for size: Int) -> Bool {
         lastingBytes + size > evictionThresholds.soft || evictor.requestedBytes > 0

@@ -1,4 +1,3 @@
-import GrepvineCompression
 package import GrepvineDistCore
 
 /// A node's log-structured record store: versioned records in append-only segments, located through
@@ -8,43 +7,53 @@ package import GrepvineDistCore
 /// single-key call costs at most its own record, one index page and a proportional amount of
 /// compaction.
 ///
-/// Everything that changes the store is in this file. Extensions in other files only read it.
+/// The store keeps the log and the key index. Its components free memory, and each has its own
+/// state:
+///
+/// - the `Compactor` reclaims dead records, and a `FullCompaction` replaces all segments,
+/// - the `Compressor` shrinks values,
+/// - the `Demoter` replaces values by witnesses, and the `Evictor` removes them,
+/// - the `DiskTier` leaves them on disk.
+///
+/// A component gets the store as an argument, and changes the index and the counters only through
+/// the methods in this file.
 ///
 /// `@unchecked Sendable`: the store is the sole owner of its memory and is noncopyable.
 package struct RecordStore: ~Copyable, @unchecked Sendable {
     package private(set) var configuration: StoreConfiguration
     private(set) var index: KeyIndex
-    private(set) var segments: SegmentTable
+    var segments: SegmentTable
     private(set) var counters = RecordCounters()
+    var dictionaries = DictionaryTable()
+    let decompressor = RecordDecompressor()
+
+    let compactor = Compactor()
+    let fullCompaction = FullCompaction()
+    private(set) var compressor = Compressor()
+    let demoter = Demoter()
+    private(set) var evictor: Evictor
+    let diskTier = DiskTier()
+
     /// The part of the memory limit that the store leaves to the rest of the process. It counts as
     /// used, like the store's own tables.
     package var yieldedBytes = 0
-    private(set) var compactor = CompactionState()
-    private var fullCompaction = FullCompaction()
-    private var compressor = CompressionState()
-    private(set) var dictionaries = DictionaryTable()
-    private let decompressor = RecordDecompressor()
     private var expiryScan = ExpiryScan()
-    private(set) var evictor: EvictionScanState
-    private var demotion = DemotionScan()
     private(set) var indexReservation: SearchIndexReservation
     private var versionHistory = SupersededVersions()
     /// The latest wall-clock time passed to the store, used to detect expired values.
-    private var now = GrepvineTime(milliseconds: .min)
+    var now = GrepvineTime(milliseconds: .min)
     /// The keys of the stored commit records and their parts.
     package private(set) var commitRecords: Set<GrepvineKey> = []
     package private(set) var collections = CollectionRegistry()
     /// The store only appends to this buffer. Its listeners set its filters and empty it.
     package var keyChanges = KeyChangeBuffer()
-    /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
-    private var corruptOnDisk: [Partition] = []
     /// The number of writes rejected at the memory limit, counting each retry.
     package private(set) var rejectedMerges: UInt64 = 0
 
     package init(configuration: StoreConfiguration) {
         self.configuration = configuration
         index = KeyIndex(configuration)
-        evictor = EvictionScanState(configuration)
+        evictor = Evictor(configuration)
         indexReservation = SearchIndexReservation(isComplete: !configuration.evicts)
         segments = SegmentTable(
             maxSegmentSize: configuration.effectiveSegmentSize,
@@ -140,6 +149,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package var statistics: StoreStatistics {
         var compression = dictionaries.statistics
         compression.inlineBytes = compressor.inlineBytes
+        var evictions = evictor.counts
+        evictions.spilled = diskTier.spilledValues
         return StoreStatistics(
             liveKeys: liveKeys, tombstones: counters.totals.tombstones,
             tombstoneBytes: counters.totals.tombstoneBytes,
@@ -150,7 +161,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,
             searchIndexBytes: segments.totals.searchIndexBytes,
             searchIndexedBytes: segments.totals.indexedBytes,
-            evictions: evictor.counts,
+            evictions: evictions,
             coldBytes: segments.totals.coldBytes - segments.totals.coldDeadBytes,
             compression: compression, witnesses: counters.totals.witnesses,
             witnessedBytes: counters.totals.witnessedBytes)
@@ -188,9 +199,10 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         collections.removeAll()
         compactor.reset()
         for file in dictionaries.files { segments.discard(file) }
-        compressor = CompressionState()
+        compressor = Compressor()
         dictionaries = DictionaryTable()
-        evictor = EvictionScanState(configuration)
+        evictor = Evictor(configuration)
+        diskTier.resetCounts()
         expiryScan.reset()
     }
 
@@ -279,29 +291,31 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         guard let address = allocate(for: source, replacing: stored, admission) else {
             return .overloaded
         }
-        if keyChanges.isActive {
-            keyChanges.record(source, hash, replacing: stored, isCopy: isCopy)
-        }
-        write(source, hash, at: address, replacing: stored, in: slot)
+        write(source, hash, at: address, replacing: stored, in: slot, isCopy: isCopy)
         if mayHaveBeenEvicted, source.kind == .value {
             clearEviction(of: source.key, hash)
         }
         expiryScan.didWrite(size)
-        compactInProportion(to: size)
+        compactor.compactInProportion(to: size, in: &self)
         return .accepted
     }
 
     /// Writes a record to space that was allocated for it, and makes it the key's newest record.
     @inline(__always)
-    private mutating func write(
+    mutating func write(
         _ source: RecordWriter.Source, _ hash: KeyHash, at address: RecordAddress,
-        replacing stored: RecordView?, in slot: UnsafeMutablePointer<UInt64>?
+        replacing stored: RecordView?, in slot: UnsafeMutablePointer<UInt64>?, isCopy: Bool
     ) {
+        if keyChanges.isActive {
+            keyChanges.record(source, hash, replacing: stored, isCopy: isCopy)
+        }
         RecordWriter.write(source, at: segments.bases.pointer(address))
         segments.didWrite(at: address)
         addToCounters(source, replacing: stored)
         if let slot, let stored {
-            if configuration.evicts { willReplace(stored, in: slot, with: source, hash) }
+            if configuration.evicts {
+                evictor.willReplace(stored, slot, with: source, hash, in: self)
+            }
             versionHistory.insert(versionOf: stored)
             replace(slot, stored, by: address)
         } else {
@@ -309,7 +323,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
                 evictionLimit(source, hash, isCopy: true) == nil, rule: "E1",
                 "version \(source.version) does not return after its eviction")
             index.insert(hash, address, segments.bases)
-            if configuration.evicts, source.kind == .value, startsAsRead(source, hash) {
+            if configuration.evicts, source.kind == .value,
+                evictor.startsAsRead(source, hash, storedKeys: liveKeys)
+            {
                 index.slot(at: address, hash)?.markAsRead()
             }
         }
@@ -350,7 +366,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         guard record.version == version else { return false }
         let size = record.footprint
         remove(slot, hash)
-        compactInProportion(to: size)
+        compactor.compactInProportion(to: size, in: &self)
         return true
     }
 
@@ -595,7 +611,7 @@ extension RecordStore {
         guard configuration.evictsOrSpills else { return }
         // The record keeps its place in the queue, although it was just written.
         slot.markAsRead()
-        if source.kind == .value { evictor.didFindCandidate(in: address.segment) }
+        if source.kind == .value { evictor.didOverwriteValue(in: address.segment) }
     }
 }
 
@@ -657,7 +673,7 @@ extension RecordStore {
             address = record.withSource { write($0, inBatchAt: address) }
         }
         expiryScan.didWrite(size)
-        compactInProportion(to: size)
+        compactor.compactInProportion(to: size, in: &self)
         return .accepted
     }
 
@@ -683,11 +699,10 @@ extension RecordStore {
         let hash = hash(of: source.key, partition: source.partition)
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
-        if keyChanges.isActive { keyChanges.record(source, hash, replacing: stored, isCopy: false) }
         if hasEvicted, stored?.isTombstone ?? true, source.kind == .value {
             clearEviction(of: source.key, hash)
         }
-        write(source, hash, at: address, replacing: stored, in: slot)
+        write(source, hash, at: address, replacing: stored, in: slot, isCopy: false)
         return RecordAddress(segment: address.segment, offset: address.offset + source.size)
     }
 }
@@ -725,185 +740,114 @@ extension RecordStore {
     }
 }
 
-/// Compaction, and the removal of records.
+/// The steps from which the components build their work. Each keeps the log, the key index and the
+/// counters consistent, and none changes a version.
 extension RecordStore {
-    /// Compacts sealed segments with a high share of dead data, scanning about `bytes` bytes, and
-    /// converts expired values to tombstones. Writes already do the compaction that they need;
-    /// periodic calls reclaim most of the remaining dead space, except in a persistent store, where
-    /// every byte moved is also written to disk. Returns the bytes scanned, or 0 if there was
-    /// nothing to do.
-    @discardableResult
-    package mutating func compact(budget bytes: Int, now: GrepvineTime) -> Int {
-        self.now = now
-        // Writes let dead records borrow the memory of the search indexes that are not built yet.
-        let allowance = deadAllowance(
-            sparing: max(0, searchIndexBudget() - segments.totals.searchIndexBytes))
-        let isEager = segmentLog?.isOutOfSpace ?? !isKeepingIndexes
-        return compact(
-            bytes, allowance: isEager ? min(allowance, segments.totals.sealedBytes / 16) : allowance
-        )
-    }
-
-    /// Whether compaction waits for writes to pause. Moved records lose their search index, and
-    /// keeping little dead space under steady writes would move all of them again and again.
-    private var isKeepingIndexes: Bool {
-        segments.totals.searchIndexBytes > 0
-            && compactor.recentBytes > segments.totals.sealedBytes / 1024
-    }
-
-    /// Compacts until a segment's file can be deleted, in memory or on disk, because the log's
-    /// reserve is running out. Does nothing if the log has fewer than `minDeadBytes` to reclaim.
-    package mutating func compactForLogSpace(minDeadBytes: Int) {
-        while !hasFreed,
-            segments.totals.sealedDeadBytes + segments.totals.coldDeadBytes >= minDeadBytes
-        {
-            if compactor.victim == 0 {
-                let victims = [false, true].compactMap {
-                    bestCompactionVictim(isCold: $0)
-                }
-                let best = victims.max {
-                    segments.states[$0].deadShare < segments.states[$1].deadShare
-                }
-                guard let best else { return }
-                beginCompaction(of: best)
-            }
-            guard compactGroup() != nil else { return }
-        }
-    }
-
-    /// Releases the spare segment if it has been unused for a while. Call several times per second.
-    package mutating func releaseIdleSpare() { segments.releaseIdleSpare() }
-
-    /// The dead bytes tolerated before writes trigger compaction: a quarter of the bytes in sealed
-    /// segments, or less near the memory limit.
-    private func deadAllowance(sparing spared: Int = 0) -> Int {
-        let quarter = segments.totals.sealedBytes / 4
-        guard let limit = configuration.memoryLimit else { return quarter }
-        let others = allocatedBytes + spared - segments.totals.deadBytes
-        let free = limit - others - headroomToMap
-        return min(quarter, max(segments.totals.sealedBytes / 32, free))
-    }
-
-    /// Returns the next segment to compact; nil if there is too little to reclaim.
-    private func nextToCompact(_ allowance: Int) -> Int? {
-        if needsCompaction(allowance), let victim = bestCompactionVictim(isCold: false) {
-            return victim
-        }
-        // A segment spilled to disk comes second: compacting it loads its live records into memory.
-        return needsColdCompaction ? bestCompactionVictim(isCold: true) : nil
-    }
-
-    private var needsColdCompaction: Bool {
-        guard hasColdValues else { return false }
-        if compactor.loadsColdSegments { return usedBytes <= evictionThresholds.hard }
-        return segments.totals.coldDeadBytes * 5 > segments.totals.coldBytes && !isNearLimit
-    }
-
-    /// Returns the sealed segment with the highest share of dead bytes, on disk if `isCold` and
-    /// otherwise in memory. Skips the segments that are being scanned for eviction or compression.
-    private func bestCompactionVictim(isCold: Bool) -> Int? {
-        let states = segments.states
-        let busy = [evictionVictim, compressionVictim]
-        let minDeadBytes = isCold && compactor.loadsColdSegments ? 0 : 1
-        return states.indices.filter {
-            !states[$0].isOpen && states[$0].deadBytes >= minDeadBytes
-                && states[$0].isCold == isCold && !busy.contains($0)
-        }.max { states[$0].deadShare < states[$1].deadShare }
-    }
-
-    private func needsCompaction(_ allowance: Int) -> Bool {
-        var mostlyDead = segments.totals.mostlyDeadCount
-        var deadBytes = segments.totals.sealedDeadBytes
-        guard mostlyDead > 0 || deadBytes > allowance else { return false }
-        func exclude(_ number: Int) {
-            guard !segments.states[number].isOpen else { return }
-            deadBytes -= segments.states[number].deadBytes
-            if segments.states[number].isMostlyDead { mostlyDead -= 1 }
-        }
-        exclude(evictionVictim)
-        if compressionVictim != evictionVictim { exclude(compressionVictim) }
-        return mostlyDead > 0 || deadBytes > allowance
-    }
-
-    /// Performs compaction work in proportion to the size of a record just written or removed.
-    private mutating func compactInProportion(to size: Int) {
-        let hasWork =
-            compactor.victim != 0 || needsCompaction(deadAllowance()) || needsColdCompaction
-        guard let debt = compactor.charge(size, hasWork: hasWork, isUrgent: hasWork && isNearLimit)
-        else { return }
-        compact(debt, allowance: deadAllowance())
-    }
-
-    @discardableResult
-    private mutating func compact(_ budget: Int, allowance: Int) -> Int {
-        var scanned = 0
-        while scanned < budget {
-            if compactor.victim == 0 {
-                guard let victim = nextToCompact(allowance) else { break }
-                beginCompaction(of: victim)
-            }
-            guard let size = compactGroup() else { break }
-            scanned += size
-        }
-        return scanned
-    }
-
-    mutating func beginCompaction(of number: Int) {
-        let isSealed = !segments.states[number].isFree && !segments.states[number].isOpen
-        invariant(isSealed, "only a sealed segment is compacted, unlike \(number)")
-        invariant(
-            evictor.mode != .spilling || number != evictionVictim, rule: "D3",
-            "segment \(number) is not compacted while the index points at stubs for a part of it")
-        compactor.begin(number)
-    }
-
-    /// Moves the next few live records out of the segment being compacted. Returns the bytes
-    /// scanned; nil if space ran out or a disk read is pending.
-    private mutating func compactGroup() -> Int? {
-        let victim = compactor.victim
-        let start = compactor.position
-        guard !segments.states[victim].isCold else { return compactColdRecord() }
-        var group = group(in: victim, from: start)
-        compactor.resume(at: group.end)
-        for number in 0..<group.count {
-            let (from, hash) = group[number]
-            guard move(segments.bases.record(from), from, hash) else {
-                compactor.resume(at: from.offset)
-                return nil
-            }
-        }
-        return group.end - start
-    }
-
-    /// Moves one live record out of the segment being compacted, or converts it to a tombstone if
-    /// it has expired. Moving the last live record frees the segment and ends its compaction.
-    private mutating func move(
-        _ record: RecordView, _ from: RecordAddress, _ hash: KeyHash
-    ) -> Bool {
-        let slot = slot(ofLiveRecordAt: from, hash)
-        if record.isExpiring, record.isExpired(at: now) {
-            return convertToTombstone(record, slot)
-        }
-        // Each change to a large collection leaves a chunk's tombstone, which outlives many chunks.
-        // Among new records it would be moved again and again.
-        if record.isTombstone, InternalKey.contains(record.key), canSpareOpenSegment,
-            move(record, slot, to: .unspillable)
-        {
-            return true
-        }
-        // A store whose peers make all the room never scans its small queue, so it promotes here.
-        var queue = segments.states[from.segment].queue
-        if isEvicting, segments.states[from.segment].isInSmallQueue, slot.frequency > 0 {
-            queue = .main
-            slot.frequency = 1
-        }
-        // Demotion empties the segments of new records, so a record there would soon move again.
-        if queue == .new, demotion.isEnabled, hasWitnesses { queue = .compressed }
-        return move(record, slot, to: queue, mayUseReserve: true)
+    @inline(__always)
+    func slot(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> UnsafeMutablePointer<UInt64>? {
+        index.slot(of: key, hash, segments.bases)
     }
 
     @inline(__always)
-    private func slot(ofLiveRecordAt address: RecordAddress, _ hash: KeyHash)
+    func record(in slot: UnsafeMutablePointer<UInt64>) -> RecordView {
+        segments.bases.record(RecordAddress(slot: slot.pointee))
+    }
+
+    /// Copies a record, or the stub of a spilled one, to the open segment of `queue`. Returns false
+    /// if there is no space.
+    mutating func relocate(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool
+    ) -> Bool {
+        let old = RecordAddress(slot: slot.pointee)
+        let size = record.footprint
+        guard let new = segments.append(copyOf: record, to: queue, mayUseReserve: mayUseReserve)
+        else { return false }
+        KeyIndex.move(slot, to: new)
+        markDead(old, size)
+        return true
+    }
+
+    /// Replaces a stub by a copy of its record on disk. Returns false if there is no space.
+    mutating func replaceByFullRecord(
+        _ stub: RecordView, in slot: UnsafeMutablePointer<UInt64>
+    ) -> Bool {
+        guard let address = segments.append(stub.size, to: .main, mayUseReserve: true) else {
+            return false
+        }
+        segments.bases.pointer(address).copyMemory(
+            from: stub.coldRecord.start, byteCount: stub.size)
+        segments.didWrite(at: address)
+        counters.candidates.count(segments.bases.record(address), by: 1)
+        replace(slot, stub, by: address)
+        return true
+    }
+
+    /// Replaces a slot's record with a compressed copy. Returns false if there is no space.
+    mutating func install(
+        compressed copy: RecordView, in slot: UnsafeMutablePointer<UInt64>,
+        to queue: SegmentCategory,
+        mayUseReserve: Bool = false
+    ) -> Bool {
+        guard let to = segments.append(copyOf: copy, to: queue, mayUseReserve: mayUseReserve) else {
+            return false
+        }
+        let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
+        costlyInvariant(
+            copy.version == stored.version, rule: "V2",
+            "a compressed copy of \(copy.version) replaces its own original, not \(stored.version)")
+        counters.replace(stored, by: copy)
+        if stored.isCompressed { dictionaries.count(stored, by: -1) }
+        dictionaries.count(copy, by: 1)
+        replace(slot, stored, by: to)
+        return true
+    }
+
+    /// Replaces a value by the witness at `address`, or a witness by the value there.
+    mutating func exchangeForm(
+        of stored: RecordView, in slot: UnsafeMutablePointer<UInt64>, for address: RecordAddress
+    ) {
+        let new = segments.bases.record(address)
+        invariant(
+            new.version == stored.version && new.isWitness != stored.isWitness, rule: "E3",
+            "\(new.version) replaces the other form of itself, and not \(stored.version)")
+        segments.didWrite(at: address)
+        removeFromCounters(stored, Int(stored.partition.number))
+        counters.add(RecordWriter.Source(new))
+        replace(slot, stored, by: address)
+    }
+
+    func isInMainQueue(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
+        segments.states[RecordAddress(slot: slot.pointee).segment].queue == .main
+    }
+
+    /// Returns whether the key index points into a segment.
+    func isIndexed(segment number: Int) -> Bool {
+        var offset = 0
+        while offset < segments.states[number].tail {
+            var group = group(in: number, from: offset)
+            offset = group.end
+            for position in 0..<group.count {
+                let (address, hash) = group[position]
+                if index.slot(at: address, hash) != nil { return true }
+            }
+        }
+        return false
+    }
+
+    mutating func appendStub(
+        of record: RecordView, at address: RecordAddress
+    ) -> RecordAddress? {
+        let size = record.stubSize
+        guard let stub = segments.append(size, to: .stubs) else { return nil }
+        record.writeStub(at: segments.bases.pointer(stub), of: address)
+        segments.didWrite(at: stub)
+        counters.candidates.count(record, by: -1)
+        return stub
+    }
+
+    @inline(__always)
+    func slot(ofLiveRecordAt address: RecordAddress, _ hash: KeyHash)
         -> UnsafeMutablePointer<UInt64>
     {
         guard let slot = index.slot(at: address, hash) else {
@@ -912,38 +856,9 @@ extension RecordStore {
         return slot
     }
 
-    /// Whether a further open segment takes no memory or log space that records need.
-    private var canSpareOpenSegment: Bool {
-        allocatedBytes < (configuration.memoryLimit ?? .max) / 2 && !configuration.evictsOrSpills
-            && segmentLog?.isOutOfSpace != true
-    }
-
-    /// Copies a record, or the in-memory stub of a spilled one, to the open segment of `queue` and
-    /// updates its index slot. Returns false if there is no space.
-    private mutating func move(
-        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
-        mayUseReserve: Bool = false
-    ) -> Bool {
-        let from = RecordAddress(slot: slot.pointee)
-        let size = record.footprint
-        if !dictionaries.outdated.isEmpty,
-            recompress(at: from, slot, to: queue, mayUseReserve: mayUseReserve)
-        {
-            return true
-        }
-        guard let to = segments.append(copyOf: record, to: queue, mayUseReserve: mayUseReserve)
-        else {
-            return false
-        }
-        compactor.copiedBytes += UInt64(size)
-        KeyIndex.move(slot, to: to)
-        markDead(from, size)
-        return true
-    }
-
     /// Rewrites an expired value as a tombstone with the same version and expiry. The partition
     /// digest covers only keys and versions, so it does not change.
-    private mutating func convertToTombstone(
+    mutating func convertToTombstone(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>
     )
         -> Bool
@@ -971,153 +886,20 @@ extension RecordStore {
         markDead(address, size)
     }
 
-    private mutating func markDead(_ address: RecordAddress, _ size: Int) {
+    mutating func markDead(_ address: RecordAddress, _ size: Int) {
         if segments.markDead(address, size) { compactor.end(address.segment) }
     }
 
-    /// Starts a full compaction. Returns false if the log has no space for a new file.
-    package mutating func beginFullCompaction() -> Bool {
-        let boundary = segments.nextSerial
-        guard segments.sealAll() else { return false }
-        fullCompaction = FullCompaction(boundary: boundary)
-        dictionaries.outdated = dictionaries.all.map(\.id)
-        compressor.begin(0, serial: 0)
-        compressor.forgetDictionary()
-        return true
-    }
+    /// Releases the spare segment if it has been unused for a while. Call several times per second.
+    package mutating func releaseIdleSpare() { segments.releaseIdleSpare() }
 
-    /// Ends or abandons a full compaction. Returns the number of old dictionaries still in use.
-    package mutating func endFullCompaction() -> Int {
-        removeUnusedDictionaries()
-        defer {
-            fullCompaction = FullCompaction()
-            dictionaries.outdated = []
-        }
-        return dictionaries.outdated.count
+    mutating func markCollectionChanged(_ collection: GrepvineKey) {
+        collections.markChanged(collection)
     }
+}
 
-    /// The live bytes that the full compaction has yet to move. Writes never add to them.
-    package var bytesAwaitingFullCompaction: Int {
-        oldSegments.reduce(0) { $0 + segments.states[$1].tail - segments.states[$1].deadBytes }
-    }
-
-    private var oldSegments: [Int] {
-        let states = segments.states
-        let boundary = fullCompaction.boundary
-        return states.indices.filter { !states[$0].isFree && states[$0].serial < boundary }
-    }
-
-    /// Does about `budget` bytes of a full compaction. Returns whether it made progress.
-    package mutating func continueFullCompaction(budget: Int) -> Bool {
-        guard fullCompaction.boundary > 0 else { return false }
-        fullCompaction.work = 0
-        // Spilled records pass through memory.
-        if evictor.mode == .spilling { evict(2 * budget, for: 0) }
-        while fullCompaction.work < budget, let scanned = compactOldGroup() {
-            fullCompaction.work += max(1, scanned)
-        }
-        return fullCompaction.work > 0
-    }
-
-    private mutating func compactOldGroup() -> Int? {
-        guard compactor.victim == 0 else { return compactGroup() }
-        // The order of the queues is kept, so that eviction still finds the oldest records first.
-        let next = oldSegments.min {
-            segments.states[$0].queuePosition < segments.states[$1].queuePosition
-        }
-        guard let next, !(hasFreed && segmentLog?.isOutOfSpace == true),
-            !segments.states[next].isCold || usedBytes - 2 * segments.maxSegmentSize <= capacity
-        else { return nil }
-        // The index points at stubs for a part of this segment, so its spilling must end first.
-        if next == evictionVictim, evictor.mode == .spilling { return spillGroup(force: false) }
-        beginCompaction(of: next)
-        return compactGroup()
-    }
-
-    /// Replaces a record that uses an outdated dictionary with a copy that does not. Returns false,
-    /// and leaves the record in place, if it uses none, is corrupt or would not fit.
-    ///
-    /// - Parameter address: The place of the full record, which may be on disk.
-    @inline(never)
-    private mutating func recompress(
-        at address: RecordAddress, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
-        mayUseReserve: Bool
-    ) -> Bool {
-        // The store's own decompressor may hold the source of a merge.
-        let stored = segments.bases.record(address)
-        let decompressor = RecordDecompressor()
-        defer { withExtendedLifetime(decompressor) {} }
-        guard !stored.isStub, stored.isCompressed,
-            dictionaries.outdated.contains(stored.dictionaryID), stored.hasValidChecksum,
-            let dictionary = successor(of: stored.dictionaryID, at: address),
-            dictionary.id != stored.dictionaryID,
-            let record = decompressor.original(of: stored, dictionaries.all)
-        else { return false }
-        let bytes = fullCompaction.compress(record, with: dictionary)
-        guard
-            configuration.memoryLimit == nil || bytes.count <= stored.size
-                || reserveAdmits(bytes.count, freeing: stored.size, .repair)
-        else { return false }
-        return bytes.withUnsafeBytes {
-            let copy = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
-            return install(copy, in: slot, to: queue, mayUseReserve: mayUseReserve)
-        }
-    }
-
-    /// Returns the dictionary for those values of a segment that use dictionary `id`. The result is
-    /// that same dictionary if they have to keep it.
-    private mutating func successor(of id: UInt32, at address: RecordAddress) -> ValueDictionary? {
-        let serial = segments.states[address.segment].serial
-        if let known = fullCompaction.successor(of: id, in: serial),
-            let dictionary = dictionaries.all[id: known]
-        {
-            return dictionary
-        }
-        fullCompaction.setSuccessor(id, of: id, in: serial)
-        // A value from a damaged dictionary must not get a valid checksum.
-        guard !dictionaries.repair().contains(id) else { return nil }
-        let sample = sample(using: id, from: address)
-        fullCompaction.work += sample.valueBytes
-        let candidates = [.empty] + dictionaries.active
-        let chosen =
-            sample.chooseDictionary(among: candidates, newSize: newDictionarySize, isFast: false)
-            ?? .empty
-        if dictionaries.all[id: chosen.id]?.content.bytes.elementsEqual(chosen.content.bytes)
-            == true
-        {
-            // An old dictionary that the live values reproduce holds nothing else.
-            dictionaries.outdated.removeAll { $0 == chosen.id }
-        } else if !add(chosen) {
-            return nil
-        }
-        fullCompaction.setSuccessor(chosen.id, of: id, in: serial)
-        return chosen
-    }
-
-    /// Samples the next live values of a segment that use a dictionary.
-    private func sample(using id: UInt32, from start: RecordAddress) -> ValueSample {
-        let size = ValueSample.trainingBytes
-        let state = segments.states[start.segment]
-        let decompressor = RecordDecompressor()
-        defer { withExtendedLifetime(decompressor) {} }
-        var sample = ValueSample(size: size, of: size)
-        var offset = start.offset
-        while offset < min(state.tail, start.offset + 4 * size), sample.valueBytes < size,
-            let record = RecordView.validated(
-                segments.writtenBytes(at: RecordAddress(segment: start.segment, offset: offset)),
-                checkingCRC: true, isStored: true)
-        {
-            if record.isCompressed, record.dictionaryID == id, !state.dead.contains(offset),
-                !(record.isExpiring && record.isExpired(at: now)),
-                let original = decompressor.original(of: record, dictionaries.all)
-            {
-                sample.add(original.value)
-            }
-            offset += record.size
-        }
-        return sample
-    }
-
+/// The removal of records.
+extension RecordStore {
     /// Removes a partition's tombstones and expired values from the store and the digest, up to
     /// `stable`, the time up to which the owners have agreed to purge. Returns the number removed.
     package mutating func purge(_ partition: Partition, behind stable: HybridTimestamp) -> Int {
@@ -1167,7 +949,7 @@ extension RecordStore {
         return state.tombstones > 0 ? HybridTimestamp(rawValue: state.earliestPurge) : nil
     }
 
-    private mutating func removeAll(
+    mutating func removeAll(
         in partition: Partition, where shouldRemove: (RecordView) -> Bool
     ) -> Int {
         var removed: [(address: RecordAddress, hash: KeyHash)] = []
@@ -1181,12 +963,12 @@ extension RecordStore {
     }
 
     /// Removes the record at `address` if the index still points at it.
-    private mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
+    mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
         guard let slot = index.slot(at: address, hash) else { return }
         remove(slot, hash)
     }
 
-    private mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
+    mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
         let address = RecordAddress(slot: slot.pointee)
         index.remove(slot, hash)
         release(at: address)
@@ -1277,70 +1059,8 @@ extension RecordStore {
     }
 }
 
-/// Eviction under memory pressure (rule E1). Any version would be accepted for an absent key, even
-/// one older than the evicted value, so the store records the timestamp of each evicted record. It
-/// rejects writes up to that timestamp and reports the timestamp to readers.
+/// Making room, which takes all components.
 extension RecordStore {
-    /// Whether any value has been evicted, by this node or by another owner that notified it.
-    package var hasEvicted: Bool { !evictor.history.isEmpty }
-    /// The highest timestamp that the eviction history has covered.
-    package var evictedUpTo: HybridTimestamp { evictor.history.latest }
-
-    /// Makes all partitions reject writes with timestamps up to `clock` for keys that have no
-    /// value. Used when a previous boot evicted values and their keys are unknown.
-    package mutating func raiseEvictionFloors(upTo clock: HybridTimestamp) {
-        for partition in Partition.all { evictor.history.raiseFloor(partition, to: clock) }
-    }
-
-    /// Evicts values that have expired or were not read recently, scanning about `bytes` bytes. It
-    /// makes room below `evictionThresholds.soft` for the writes of the next tick, so that they need
-    /// not evict. Returns the bytes scanned, or 0 if there was nothing to do.
-    @discardableResult
-    package mutating func evict(budget bytes: Int, now: GrepvineTime) -> Int {
-        self.now = now
-        guard configuration.evictsOrSpills else { return 0 }
-        let headroom = isEvicting ? min(evictor.bytesPerTick, capacity / 64) : 0
-        return evict(bytes, for: headroom)
-    }
-
-    /// Whether the key is in the ghost queue, so that a larger store would still hold it.
-    package func wasRecentlyEvicted(_ hash: KeyHash) -> Bool {
-        configuration.evicts && evictor.ghosts.contains(hash)
-    }
-
-    /// Evicts about this many bytes soon, for another owner. Requests do not add up.
-    package mutating func makeRoom(_ bytes: Int) {
-        if isEvicting { evictor.request(bytes) }
-    }
-
-    /// Lets the records of these partitions survive the next eviction scan. In a large store,
-    /// `continueMarking` does most of the work.
-    package mutating func markAsRead(in partitions: PartitionSet) {
-        evictor.unmarked.formUnion(partitions)
-        continueMarking()
-    }
-
-    /// The number of records that one call marks as read, in about half a millisecond.
-    private static let marksPerSlice = 64 << 10
-
-    /// Returns whether another call is needed.
-    @discardableResult
-    package mutating func continueMarking() -> Bool {
-        var marked = 0
-        while marked < Self.marksPerSlice, let partition = evictor.unmarked.popFirst() {
-            index.forEachSlot(in: partition) { $0.markAsRead() }
-            marked += keys(in: partition)
-        }
-        return !evictor.unmarked.isEmpty
-    }
-
-    /// Ages the estimates that eviction keeps. Call about ten times per second.
-    package mutating func tickEviction() {
-        guard configuration.memoryLimit != nil else { return }
-        evictor.tick()
-        if isEvicting, mayLackRoom(for: 0) { evictor.history.prepareNextPage() }
-    }
-
     /// Takes the steps that `RoomStep.next` chooses for records of `size` bytes.
     ///
     /// - Parameters:
@@ -1355,7 +1075,7 @@ extension RecordStore {
         guard let replaced = mode == .evicting ? replacedBytes(self) : 0 else { return }
         if mode == .evicting, !isTransfer { evictor.willWrite(size) }
         var growth = max(0, size - replaced)
-        var budget = CompactionState.urgentScanRatio * (segments.maxSegmentSize + size)
+        var budget = Compactor.urgentScanRatio * (segments.maxSegmentSize + size)
         var last: RoomStep? = nil
         var hadEffect: Bool = false
         // Decided once for all rounds, because the tombstones of evictions lower the room.
@@ -1370,232 +1090,80 @@ extension RecordStore {
             hadEffect = false
             switch step {
             case .compressForTransfer: compress(toFit: growth + capacity - evictionThresholds.soft)
-            case .evict, .evictAgain: evictInProportion(to: growth)
+            case .evict, .evictAgain: evictor.evictInProportion(to: growth, in: &self)
             case .recount:
                 if replaced > 0, let left = replacedBytes(self), left < replaced {
                     growth = size
                     hadEffect = true
                 }
             case .compress: compress(toFit: growth)
-            case .spill: evictInProportion(to: size)
+            case .spill: evictor.evictInProportion(to: size, in: &self)
             case .releaseSpare:
                 if fitsUnderPressure == nil { fitsUnderPressure = fits(size, growth: growth) }
                 segments.releaseSpare()
-            case .compact, .evictForSegment:
-                let scanned =
-                    step == .compact
-                    ? compact(WorkDebt.batchBytes, allowance: segments.totals.sealedBytes / 64)
-                    : evict(WorkDebt.batchBytes, for: max(size, capacity - usedBytes))
+            case .compact:
+                let allowance = segments.totals.sealedBytes / 64
+                let scanned = compactor.compact(
+                    WorkDebt.batchBytes, allowance: allowance, in: &self)
+                budget -= scanned
+                hadEffect = scanned > 0
+            case .evictForSegment:
+                let needed = max(size, capacity - usedBytes)
+                let scanned = evictor.evict(WorkDebt.batchBytes, for: needed, in: &self)
                 budget -= scanned
                 hadEffect = scanned > 0
             }
         }
     }
 
-    /// Performs eviction work in proportion to the size of an incoming record.
-    private mutating func evictInProportion(to size: Int) {
-        guard needsRoom(for: size) else { return evictor.didFindRoom() }
-        let isUrgent = lastingBytes + size > evictionThresholds.hard
-        guard let debt = evictor.charge(size, isUrgent: isUrgent) else { return }
-        let isPaced = isEvicting && !isUrgent && evictor.requestedBytes == 0
-        evict(
-            debt, for: size, freeingAtMost: isPaced ? EvictionScanState.share(forDebt: debt) : .max)
+    /// Switches eviction on or off. A persistent store that does not evict spills values to disk.
+    /// Eviction begins only with a call of `setEvictionMode`.
+    package mutating func setEvictionPolicy(evicts: Bool, onlyExpiring: Bool = false) {
+        guard configuration.memoryLimit != nil,
+            evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
+        else { return }
+        configuration.evictsOnlyExpiring = onlyExpiring
+        diskTier.stopReclaiming()
+        configuration.evicts = evicts
+        configuration.spills = !evicts && segmentLog != nil
+        if evicts, !onlyExpiring { evictor.history.allocate() }
+        // A partly spilled segment must be finished, which `setEvictionMode` does.
+        guard evictor.mode != .spilling else { return }
+        _ = evictor.setMode(configuration.spills ? .spilling : .paused, in: &self)
     }
 
-    @discardableResult
-    private mutating func evict(_ budget: Int, for size: Int, freeingAtMost share: Int = .max)
-        -> Int
-    {
-        guard evictor.mode != .paused else { return 0 }
-        let initialBytes = lastingBytes
-        var scanned = 0
-        var mayDemote = demotion.isEnabled && isEvicting
-        while scanned < budget, needsRoom(for: size), initialBytes - lastingBytes < share,
-            !evictor.notices.isFull
-        {
-            if scanned == 0, expiryScan.idleAt != now, expire(budget: 64, now: now) == 0 {
-                expiryScan.idleAt = now
+    /// Stores a value in place of its witness, if there is one. Returns false if there is no room.
+    package mutating func restore(_ value: RecordView, hash: KeyHash) -> Bool {
+        func witness(in store: borrowing RecordStore) -> RecordView? {
+            store.witness(of: value.key, hash).flatMap {
+                $0.version == value.version && $0.contentType == value.contentType ? $0 : nil
             }
-            let isUrgent = lastingBytes + size > evictionThresholds.hard
-            if mayDemote, let number = demotion.nextSegment(in: segments) {
-                let before = liveBytes
-                scanned += demoteGroup(in: number)
-                // An urgent write cannot wait for a long scan that frees nothing.
-                if !isUrgent || liveBytes < before { continue }
-            } else {
-                mayDemote = false
+        }
+        guard !value.isTombstone, !value.isWitness else { return true }
+        if mayLackRoom(for: value.size) {
+            // A new holder receives values in bulk, and must compress them instead of evicting.
+            makeRoom(toWrite: value.size, isTransfer: !isPopular(value.key, hash)) {
+                witness(in: $0)?.footprint
             }
-            guard evictionVictim != 0 || chooseVictim() else { break }
-            guard evictor.mode == .spilling else {
-                let groupBytes = evictGroup(isUrgent: isUrgent)
-                evictor.didScan(groupBytes, isUrgent: isUrgent)
-                scanned += groupBytes
-                continue
-            }
-            guard let groupBytes = spillGroup(force: isUrgent) else { break }
-            scanned += groupBytes
         }
-        return scanned
-    }
-
-    /// The number of the segment being scanned for eviction; 0 if there is none or it has been
-    /// freed.
-    var evictionVictim: Int { evictor.victim(in: segments) }
-
-    private mutating func chooseVictim() -> Bool {
-        let isSpilling = evictor.mode == .spilling
-        let isVolatile = configuration.evictsOnlyExpiring && !isSpilling
-        guard !isVolatile || counters.totals.expiring > expiringInternalKeys,
-            let victim = evictor.beginScan(in: segments)
-        else { return false }
-        // Stop compacting a segment that is about to be spilled to disk: the index will point at
-        // in-memory stubs instead of its records.
-        if isSpilling { compactor.end(victim) }
-        return true
-    }
-
-    /// Examines the next few records of the segment being scanned for eviction, and evicts the
-    /// eligible ones. Returns the bytes scanned.
-    private mutating func evictGroup(isUrgent: Bool) -> Int {
-        let victim = evictionVictim
-        let start = evictor.position
-        var group = group(in: victim, from: start)
-        evictor.resume(at: group.end)
-        var hasCandidate = false
-        for number in 0..<group.count {
-            let (from, hash) = group[number]
-            if examine(from, hash, isUrgent: isUrgent) { hasCandidate = true }
-        }
-        if hasCandidate { evictor.didFindCandidate(in: victim) }
-        if evictionVictim != 0, group.end >= segments.states[victim].tail {
-            segments.moveToMainQueue(victim)
-            evictor.endScan()
-            compressor.searchedAt = 0
-        }
-        return group.end - start
-    }
-
-    /// Evicts a record of the scanned segment, or lowers its frequency. Returns whether the record
-    /// is a candidate for eviction at all.
-    private mutating func examine(_ from: RecordAddress, _ hash: KeyHash, isUrgent: Bool) -> Bool {
-        guard let slot = index.slot(at: from, hash), evictor.decides(hash) else {
+        guard let stored = witness(in: self),
+            let slot = index.slot(of: value.key, hash, segments.bases)
+        else { return true }
+        var source = RecordWriter.Source(value)
+        source.stored = value.start
+        guard let address = allocate(for: source, replacing: stored, .ordinary) else {
             return false
         }
-        let record = segments.bases.record(from)
-        if record.contentType.isChunk, !record.isTombstone {
-            // A root that is rewritten all the time is never scanned. If the scan finds nothing
-            // else, such a collection is what fills the memory.
-            guard !configuration.evictsOnlyExpiring else { return false }
-            if evictor.isStuck(liveBytes: liveBytes),
-                let chunk = InternalKey.parseChunk(Array(record.key))
-            {
-                evictCollection(chunk.collection)
-            }
-            return true
-        }
-        guard policyMayTake(record) else { return false }
-        if slot.frequency == 0 || record.isExpired(at: now) {
-            evict(record, in: slot, hash)
-            return true
-        }
-        // An urgent scan can reach the record again before any read, so it lowers less.
-        if isInMainQueue(slot) { slot.frequency /= 2 } else if !isUrgent { slot.frequency = 1 }
-        if !isUrgent { slot.popularity /= 2 }
-        if isDemotable(record) { demote(record, in: slot, to: .main) }
+        RecordWriter.write(source, at: segments.bases.pointer(address))
+        if isInMainQueue(slot) { slot.markAsRead() }
+        exchangeForm(of: stored, in: slot, for: address)
+        compactor.compactInProportion(to: source.size, in: &self)
         return true
     }
+}
 
-    /// The tombstone of a delete is never evicted: it must stay until all owners have it. Neither
-    /// is a commit record or a system record, which no client could write again.
-    private func policyMayTake(_ record: RecordView) -> Bool {
-        if configuration.evictsOnlyExpiring {
-            return record.isExpiring && !record.contentType.isPinned && !record.contentType.isChunk
-                && !record.isExpired(at: evictor.time + .milliseconds(1))
-        }
-        return record.isExpired(at: now) || !record.isTombstone && !record.contentType.isPinned
-    }
-
-    /// Evicts a record by this store's own decision, and notifies the other owners.
-    private mutating func evict(
-        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
-    ) {
-        guard !configuration.evictsOnlyExpiring else {
-            return replaceByTombstone(record, in: slot, hash)
-        }
-        let isExpired = record.isExpired(at: now)
-        if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
-        evictor.notices.queueForOwners(record.key, record.version)
-        let version = record.version
-        let collection = record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
-        evictRecord(record, in: slot, hash)
-        if let collection { evictChunks(of: collection, upTo: version) }
-    }
-
-    private mutating func evictRecord(
-        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
-    ) {
-        evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
-        removeEvicted(record, in: slot, hash)
-    }
-
-    private mutating func removeEvicted(
-        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
-    ) {
-        costlyInvariant(
-            record.clock
-                <= evictor.history.limit(of: EvictionHistory.keyID(of: record.key), hash.partition),
-            rule: "E1", "the history covers the evicted version \(record.version)")
-        if segments.isPersistent { evictor.notices.queueForLog(record.key, record.version) }
-        willEvict(record, in: slot, hash)
-        remove(slot, hash)
-    }
-
-    /// Accounts for an eviction under either policy, whichever owner has decided it.
-    private mutating func willEvict(
-        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
-    ) {
-        evictor.willEvict(record.footprint)
-        guard record.isLive(at: now), !record.contentType.isChunk else { return }
-        evictor.ghosts.insert(hash, fromMain: isInMainQueue(slot), storedKeys: liveKeys)
-    }
-
-    private func isInMainQueue(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
-        segments.states[RecordAddress(slot: slot.pointee).segment].queue == .main
-    }
-
-    /// The size in bytes up to which the value of an atomic command may be a lock or a counter.
-    /// Larger ones are usually ordinary values, which some libraries write with `NX`.
-    private static let maxLockSize = 128
-
-    /// Returns whether a key that is getting a value skips the small queue: it comes from the ghost
-    /// queue, or may be a lock or a counter, which clients use without reading it.
-    private mutating func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash) -> Bool {
-        evictor.ghosts.readmit(hash, storedKeys: liveKeys)
-            || source.version.isReadModifyWrite
-                && source.witnessedLength ?? source.value.count <= Self.maxLockSize
-    }
-
-    /// Accounts for a new version of a key, which is appended to the small queue. A key of the main
-    /// queue or the ghost queue is marked, so that it moves on to the main queue.
-    private mutating func willReplace(
-        _ stored: RecordView, in slot: UnsafeMutablePointer<UInt64>,
-        with source: RecordWriter.Source, _ hash: KeyHash
-    ) {
-        if source.kind == .value {
-            let isRead = stored.isTombstone ? startsAsRead(source, hash) : isInMainQueue(slot)
-            if isRead { slot.markAsRead() }
-        } else if stored.contentType.isChunk {
-            evictor.countOrphans(-stored.footprint)
-        } else if source.version == stored.version.afterEviction {
-            willEvict(stored, in: slot, hash)
-            guard stored.contentType.isChunked else { return }
-            let collection = GrepvineKey(Array(stored.key))
-            for name in chunkNames(of: collection) {
-                evictor.countOrphans(find(InternalKey.chunk(name, of: collection))?.footprint ?? 0)
-            }
-        }
-    }
-
+/// Expiry.
+extension RecordStore {
     /// Returns how many records `expire` should examine.
     package mutating func expiryBudget() -> Int {
         let records = counters.totals.values + counters.totals.tombstones
@@ -1646,932 +1214,11 @@ extension RecordStore {
         }
         return examined
     }
-}
 
-/// Witnesses (rule E3). A store that needs room first *demotes* the values that another owner holds.
-/// A witness replaces its value in the way that compaction moves a record, so versions and digests
-/// do not change.
-extension RecordStore {
-    package var hasWitnesses: Bool { counters.totals.witnesses > 0 }
-
-    package func hasWitnesses(in partition: Partition) -> Bool { counters[partition].witnesses > 0 }
-
-    package var partitionsWithWitnesses: PartitionSet {
-        hasWitnesses ? PartitionSet(Partition.all.filter { hasWitnesses(in: $0) }) : PartitionSet()
-    }
-
-    package func hasWitness(of key: GrepvineKey, _ version: GrepvineVersion) -> Bool {
-        find(key).map { $0.isWitness && $0.version == version } ?? false
-    }
-
-    /// Returns the key's record if it is a witness. Costs no lookup in a partition without any.
-    @inline(__always)
-    package func witness(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
-        guard hasWitnesses, hasWitnesses(in: hash.partition) else { return nil }
-        return find(key, hash).flatMap { $0.isWitness ? $0 : nil }
-    }
-
-    /// Whether the key is read so often that every owner should have its value.
-    package func isPopular(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Bool {
-        index.slot(of: key, hash, segments.bases)?.isPopular ?? false
-    }
-
-    /// The partitions whose values another owner holds.
-    package var demotablePartitions: PartitionSet { demotion.partitions }
-
-    /// The number of segments that the store has sealed.
-    package var sealCount: UInt64 { segments.sealCount }
-
-    /// Lets the store demote the values that it had in these partitions at the mark, and no others.
-    package mutating func allowDemotion(in partitions: PartitionSet, upTo mark: DemotionMark) {
-        if demotion.enable(in: partitions, upTo: mark) { segments.restartDemotion() }
-    }
-
-    /// Ends demotion in all other partitions.
-    package mutating func restrictDemotion(to partitions: PartitionSet) {
-        demotion.restrict(to: partitions)
-    }
-
-    /// Appends the witness of a stored value that an owner other than its holder would demote.
-    /// Returns false for any other record.
-    package func appendWitness(of record: RecordView, to output: inout [UInt8]) -> Bool {
-        guard record.mayBecomeWitness(minLength: configuration.minWitnessLength),
-            !isPopular(record.key, hash(of: record)), let witness = makeWitness(of: record)
-        else { return false }
-        let offset = output.count
-        output.append(contentsOf: repeatElement(0, count: record.witnessSize))
-        output.withUnsafeMutableBytes {
-            record.write(witness, at: $0.baseAddress.unsafelyUnwrapped + offset)
-        }
-        return true
-    }
-
-    /// Returns nil if the value is corrupt.
-    private func makeWitness(of record: RecordView) -> Witness? {
-        original(of: record).map { Witness(of: $0.value.bytes) }
-    }
-
-    /// Returns a copy of the stored value under the version of a newer witness of the same bytes.
-    /// Other owners write such a witness when they fence the key without its holder (rule E6).
-    @inline(never)
-    private func storedValue(rewrittenBy rewrite: RecordView, _ hash: KeyHash) -> Record? {
-        guard let stored = find(rewrite.key, hash), stored.version < rewrite.version,
-            !stored.isTombstone, !stored.isWitness, stored.valueLength == rewrite.valueLength,
-            let value = original(of: stored)?.value, Witness(of: value.bytes) == rewrite.witness
-        else { return nil }
-        return Record(
-            key: GrepvineKey(Array(rewrite.key)), version: rewrite.version, expiry: rewrite.expiry,
-            contentType: rewrite.contentType, value: Array(value), stamp: rewrite.stamp)
-    }
-
-    /// Stores a value in place of its witness, if there is one. Returns false if there is no room.
-    package mutating func restore(_ value: RecordView, hash: KeyHash) -> Bool {
-        func witness(in store: borrowing RecordStore) -> RecordView? {
-            store.witness(of: value.key, hash).flatMap {
-                $0.version == value.version && $0.contentType == value.contentType ? $0 : nil
-            }
-        }
-        guard !value.isTombstone, !value.isWitness else { return true }
-        if mayLackRoom(for: value.size) {
-            // A new holder receives values in bulk, and must compress them instead of evicting.
-            makeRoom(toWrite: value.size, isTransfer: !isPopular(value.key, hash)) {
-                witness(in: $0)?.footprint
-            }
-        }
-        guard let stored = witness(in: self),
-            let slot = index.slot(of: value.key, hash, segments.bases)
-        else { return true }
-        var source = RecordWriter.Source(value)
-        source.stored = value.start
-        guard let address = allocate(for: source, replacing: stored, .ordinary) else {
-            return false
-        }
-        RecordWriter.write(source, at: segments.bases.pointer(address))
-        if isInMainQueue(slot) { slot.markAsRead() }
-        exchangeForm(of: stored, in: slot, for: address)
-        compactInProportion(to: source.size)
-        return true
-    }
-
-    /// Evicts a witness whose value no owner has, and notifies the other owners.
-    package mutating func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion) -> Bool {
-        guard hasWitness(of: key, version) else { return false }
-        key.bytes.withUnsafeBytes { evictor.notices.queueForOwners($0, version) }
-        evict(key)
-        return true
-    }
-
-    /// Whether most of a segment's values are about to be demoted, and so not worth compressing.
-    func expectsDemotion(of state: SegmentState) -> Bool {
-        state.queue == .new && state.awaitsDemotion && demotion.isEnabled && hasWitnesses
-            && usedBytes > evictionThresholds.soft - capacity / 16
-    }
-
-    @inline(__always)
-    private func isDemotable(_ record: RecordView) -> Bool {
-        demotion.isEnabled && demotion.partitions.contains(record.partition)
-            && record.clock <= demotion.mark.clock
-            && record.mayBecomeWitness(minLength: configuration.minWitnessLength)
-    }
-
-    /// Demotes what it can of the next few records of a segment. Returns the bytes scanned.
-    private mutating func demoteGroup(in number: Int) -> Int {
-        let start = segments.states[number].demotedEnd
-        let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
-        var group = group(in: number, from: start)
-        segments.didDemote(in: number, upTo: group.end)
-        if !segments.states[number].awaitsDemotion {
-            compressor.searchedAt = 0
-            compressor.exhaustedAt = 0
-        }
-        for position in 0..<group.count {
-            let (address, hash) = group[position]
-            let record = segments.bases.record(address)
-            guard isDemotable(record), let slot = index.slot(at: address, hash) else { continue }
-            demote(record, in: slot, to: queue)
-        }
-        return group.end - start
-    }
-
-    /// Replaces a value by its witness, unless it is popular or there is no space.
-    private mutating func demote(
-        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory
-    ) {
-        guard !slot.isPopular, let witness = makeWitness(of: record),
-            let address = segments.append(record.witnessSize, to: queue)
-        else { return }
-        record.write(witness, at: segments.bases.pointer(address))
-        exchangeForm(of: record, in: slot, for: address)
-    }
-
-    /// Replaces a value by the witness at `address`, or a witness by the value there.
-    private mutating func exchangeForm(
-        of stored: RecordView, in slot: UnsafeMutablePointer<UInt64>, for address: RecordAddress
-    ) {
-        let new = segments.bases.record(address)
-        invariant(
-            new.version == stored.version && new.isWitness != stored.isWitness, rule: "E3",
-            "\(new.version) replaces the other form of itself, and not \(stored.version)")
-        segments.didWrite(at: address)
-        removeFromCounters(stored, Int(stored.partition.number))
-        counters.add(RecordWriter.Source(new))
-        replace(slot, stored, by: address)
-    }
-}
-
-/// Coordination of evictions between the owners of a partition.
-extension RecordStore {
-    /// Sets the partitions that this node owns, those for which it decides evictions, and whether
-    /// it must notify other owners of its decisions.
-    package mutating func configureEviction(
-        owned: [Partition], deciding: [Partition], notifiesOwners: Bool
-    ) {
-        evictor.history.setOwnedPartitions(owned)
-        evictor.notices.notifiesOwners = notifiesOwners
-        evictor.decide(for: deciding)
-    }
-
-    /// Returns the eviction decisions since the last call, as concatenated `PeerEvictionNotice`s.
-    package mutating func takeEvictionNotices() -> [UInt8] { evictor.notices.takeForOwners() }
-
-    package var hasEvictionNotices: Bool { !evictor.notices.forOwners.isEmpty }
-
-    /// Returns the records that a persistent store has evicted since the last call, in batches of
-    /// `PeerEvictionNotice`s. They remain in their files, so a crash would otherwise restore them.
-    package mutating func takeUnloggedEvictions() -> [[UInt8]] { evictor.notices.takeForLog() }
-
-    package var hasUnloggedEvictions: Bool { !evictor.notices.forLog.isEmpty }
-
-    /// Repeats the evictions of one such batch after a restart, without counting them.
-    package mutating func restoreEvictions(_ batch: [UInt8]) {
-        let counts = evictor.counts
-        defer { evictor.counts = counts }
-        batch.withUnsafeBytes { bytes in
-            var remaining = bytes
-            while let (key, version, _, size) = PeerEvictionNotice.first(of: remaining) {
-                let hash = hash(of: key, partition: Slot(of: key.bytes).partition)
-                _ = evictRecord(of: key, hash, upTo: version)
-                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
-            }
-        }
-    }
-
-    /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
-    /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
-    /// removed.
-    package mutating func evictRecord(
-        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion
-    ) -> Bool {
-        let slot = index.slot(of: key, hash, segments.bases)
-        let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
-        if let stored, stored.version > version { return false }
-        evictor.history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
-        defer { if chunks > 0 { evictChunks(of: GrepvineKey(Array(key)), upTo: version) } }
-        guard let slot, let stored, !stored.isDeleted else { return false }
-        if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
-            collections.markChanged(chunk.collection)
-        } else {
-            evictor.counts.byPeer += 1
-        }
-        removeEvicted(stored, in: slot, hash)
-        return true
-    }
-
-    /// For a key that has no value here, returns the highest timestamp that an evicted version of
-    /// it may have had; nil if the key was never evicted.
-    package func evictionLimit(
-        of key: UnsafeRawBufferPointer, _ partition: Partition
-    ) -> HybridTimestamp? {
-        guard !evictor.history.isEmpty else { return nil }
-        let limit = evictor.history.limit(of: EvictionHistory.keyID(of: key), partition)
-        return limit.rawValue > 0 ? limit : nil
-    }
-
-    /// Checks an incoming record for a key that has no value. Returns the timestamp of the key's
-    /// eviction if the record is no newer and must be rejected; nil if it may be stored. A delete
-    /// copied from another owner is always allowed, because all owners must have it.
-    func evictionLimit(
-        _ source: borrowing RecordWriter.Source, _ hash: KeyHash, isCopy: Bool
-    ) -> HybridTimestamp? {
-        if isCopy, source.kind == .tombstone, source.expiry == nil { return nil }
-        guard let limit = evictionLimit(of: source.key, hash.partition) else { return nil }
-        return source.version.clock <= limit ? limit : nil
-    }
-
-    /// Removes a key from the eviction history, because its newly stored value supersedes all older
-    /// versions.
-    private mutating func clearEviction(of key: UnsafeRawBufferPointer, _ hash: KeyHash) {
-        evictor.history.remove(EvictionHistory.keyID(of: key), hash.partition)
-    }
-}
-
-/// Transfer of the eviction history to a replica that is recovering its data.
-extension RecordStore {
-    package func evictions(
-        of partition: Partition
-    ) -> (floor: HybridTimestamp, entries: [(name: UInt64, clock: HybridTimestamp)]) {
-        (evictor.history.floor(of: partition), evictor.history.entries(of: partition))
-    }
-
-    /// Merges another owner's eviction history for a partition and removes the local records that
-    /// it rules out. `names` holds the key ids that the other owner stores, or is nil if both store
-    /// the same keys.
-    package mutating func mergeEvictionHistory(
-        of partition: Partition, floor: HybridTimestamp,
-        _ entries: [(name: UInt64, clock: HybridTimestamp)], holding names: Set<UInt64>?
-    ) {
-        guard floor.rawValue > 0 || !entries.isEmpty else { return }
-        evictor.history.raiseFloor(partition, to: floor)
-        for (name, clock) in entries { evictor.history.insert(name, partition, clock) }
-        guard let names else { return }
-        let history = evictor.history
-        _ = removeAll(in: partition) { record in
-            guard !record.isDeleted else { return false }
-            let name = EvictionHistory.keyID(of: record.key)
-            return record.clock <= history.exactTimestamp(name, partition)
-                || record.clock <= floor && !names.contains(name)
-        }
-    }
-
-    package mutating func resetEvictionHistory(of partition: Partition) {
-        evictor.history.reset(partition)
-    }
-
-    package static func evictionKeyID(of key: UnsafeRawBufferPointer) -> UInt64 {
-        EvictionHistory.keyID(of: key)
-    }
-}
-
-/// Eviction under `volatile-s3fifo` (docs/design/deletion.md). An evicted value becomes a tombstone
-/// with the very next version, so it loses against every other change of the key. Its expiry is the
-/// time of the eviction, so only a later round of tombstone GC can purge it.
-extension RecordStore {
-    /// The time after which evictions are dated. It must not be before the limit of any round of
-    /// tombstone GC that this replica has joined.
-    package var evictionTime: GrepvineTime {
-        get { evictor.time }
-        set { evictor.time = newValue }
-    }
-
-    private mutating func replaceByTombstone(
-        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
-    ) {
-        guard let version = record.version.afterEviction else { return }
-        let time = evictor.time + .milliseconds(1)
-        let source = RecordWriter.Source(
-            key: record.key, version: version, kind: .tombstone, expiry: time, contentType: .bytes,
-            partition: record.partition, value: UnsafeRawBufferPointer(start: nil, count: 0))
-        guard let address = segments.append(source.size, mayUseReserve: true) else { return }
-        evictor.counts.unread += 1
-        evictor.notices.queueForOwners(record.key, version, expiry: time)
-        if keyChanges.isActive { keyChanges.record(source, hash, replacing: record, isCopy: false) }
-        write(source, hash, at: address, replacing: record, in: slot)
-    }
-}
-
-/// Eviction of chunked collections (docs/design/data-types.md). A collection is evicted as a whole:
-/// its root, the record under its own key, decides when, and its chunks go with it.
-extension RecordStore {
-    /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
-    /// chunked collection.
-    package mutating func evictCollection(_ collection: GrepvineKey) {
-        guard let root = find(collection), !root.isTombstone, root.contentType.isChunked else {
-            return
-        }
-        let version = root.version
-        evictor.counts.unread += 1
-        evictor.notices.queueForOwners(root.key, version)
-        evict(collection)
-        evictChunks(of: collection, upTo: version)
-    }
-
-    /// Evicts the chunks that a root of this version can list. Newer chunks belong to a write that
-    /// is still in flight.
-    private mutating func evictChunks(of collection: GrepvineKey, upTo version: GrepvineVersion) {
-        let names = chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
-        for name in names {
-            let chunk = InternalKey.chunk(name, of: collection)
-            if let stored = find(chunk), stored.version <= version { evict(chunk) }
-        }
-    }
-
-    /// Whether the eviction history has an entry for this very key.
-    package func wasEvicted(_ key: GrepvineKey) -> Bool {
-        guard hasEvicted else { return false }
-        let id = key.bytes.withUnsafeBytes(EvictionHistory.keyID(of:))
-        return evictor.history.exactTimestamp(id, Partition(of: key)).rawValue > 0
-    }
-
-    private mutating func evict(_ key: GrepvineKey) {
-        key.bytes.withUnsafeBytes { bytes in
-            let hash = hash(of: bytes, partition: Partition(of: key))
-            guard let slot = index.slot(of: bytes, hash, segments.bases) else { return }
-            let address = RecordAddress(slot: slot.pointee)
-            evictRecord(segments.bases.record(address), in: slot, hash)
-        }
-    }
-}
-
-/// Suspension of eviction, which removes a value from all owners and so needs their consent.
-extension RecordStore {
-    package var evictionMode: EvictionMode { evictor.mode }
-
-    /// Switches eviction on or off. A persistent store that does not evict spills values to disk.
-    /// Eviction begins only with a call of `setEvictionMode`.
-    package mutating func setEvictionPolicy(evicts: Bool, onlyExpiring: Bool = false) {
-        guard configuration.memoryLimit != nil,
-            evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
-        else { return }
-        configuration.evictsOnlyExpiring = onlyExpiring
-        compactor.loadsColdSegments = false
-        configuration.evicts = evicts
-        configuration.spills = !evicts && segmentLog != nil
-        if evicts, !onlyExpiring { evictor.history.allocate() }
-        // A partly spilled segment must be finished, which `setEvictionMode` does.
-        guard evictor.mode != .spilling else { return }
-        evictor.setMode(configuration.spills ? .spilling : .paused)
-    }
-
-    /// Changes the mode of a store that is configured to evict. The mode stays unchanged while a
-    /// partly spilled segment cannot be finished, so call this periodically.
-    package mutating func setEvictionMode(_ mode: EvictionMode) {
-        guard configuration.evicts, mode != evictor.mode else { return }
-        invariant(
-            mode != .spilling || segmentLog != nil, rule: "D3", "only a store with a log spills")
-        while evictor.mode == .spilling, evictionVictim != 0 {
-            guard spillGroup(force: false) != nil else { return }
-        }
-        evictor.setMode(mode)
-        reclaimSpilledValues()
-    }
-
-    /// Under `s3fifo`, lets compaction load the values that are only on disk, because the eviction
-    /// scan never visits them. If the data exceeds the memory limit, they are evicted instead.
-    package mutating func reclaimSpilledValues() {
-        compactor.loadsColdSegments = false
-        guard isEvicting, hasColdValues, !configuration.evictsOnlyExpiring,
-            let limit = configuration.memoryLimit
-        else { return }
-        let stubBytes = segments.states.reduce(0) { $0 + ($1.queue == .stubs ? $1.liveBytes : 0) }
-        compactor.loadsColdSegments = dataBytes - stubBytes <= limit
-        guard !compactor.loadsColdSegments else { return }
-        for partition in Partition.all { evictSpilledValues(in: partition) }
-    }
-
-    private mutating func evictSpilledValues(in partition: Partition) {
-        var spilled: [(key: [UInt8], version: GrepvineVersion)] = []
-        forEachRecord(in: partition) { record in
-            guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
-                !record.contentType.isPinned
-            else { return }
-            spilled.append((Array(record.key), record.version))
-        }
-        for (key, version) in spilled {
-            key.withUnsafeBytes { key in
-                let keyHash = hash(of: key, partition: partition)
-                _ = evictRecord(of: key, keyHash, upTo: version)
-            }
-        }
-    }
-}
-
-/// Spilling to disk, for data sets larger than memory. A record that has not been read recently is
-/// replaced in memory by a stub, and its value is read from the write-ahead log. Records are chosen
-/// by the same scan that evicts values when spilling is off (rule E1).
-extension RecordStore {
-    /// Processes the next few records of the segment chosen for spilling to disk, and releases the
-    /// segment's memory after its last record. Returns the bytes scanned; nil if the scan cannot
-    /// continue now.
-    ///
-    /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
-    private mutating func spillGroup(force: Bool) -> Int? {
-        let victim = evictionVictim
-        let start = evictor.position
-        var group = group(in: victim, from: start)
-        for number in 0..<group.count {
-            let (from, hash) = group[number]
-            guard spill(from, hash, force) else {
-                evictor.resume(at: from.offset)
-                return nil
-            }
-        }
-        evictor.resume(at: group.end)
-        guard evictionVictim != 0, group.end >= segments.states[victim].tail else {
-            return group.end - start
-        }
-        costlyInvariant(
-            group.end == start || !isIndexed(segment: victim), rule: "D3",
-            "the index holds only stubs for segment \(victim), which is leaving memory")
-        guard segments.spill(victim) else { return nil }
-        evictor.endScan()
-        return max(1, group.end - start)
-    }
-
-    /// Returns whether the key index points into a segment.
-    private func isIndexed(segment number: Int) -> Bool {
-        var offset = 0
-        while offset < segments.states[number].tail {
-            var group = group(in: number, from: offset)
-            offset = group.end
-            for position in 0..<group.count {
-                let (address, hash) = group[position]
-                if index.slot(at: address, hash) != nil { return true }
-            }
-        }
-        return false
-    }
-
-    /// Replaces one record with a stub, or moves it to another segment if it must stay in memory:
-    /// it was read recently, is a tombstone, or is no larger than its stub.
-    private mutating func spill(_ from: RecordAddress, _ hash: KeyHash, _ force: Bool) -> Bool {
-        let slot = slot(ofLiveRecordAt: from, hash)
-        let record = segments.bases.record(from)
-        if record.isExpiring, record.isExpired(at: now) {
-            return convertToTombstone(record, slot)
-        }
-        let wasRead = slot.frequency > 0
-        slot.frequency = 0
-        guard record.isWorthSpilling else { return move(record, slot, to: .unspillable) }
-        if wasRead, !force { return move(record, slot, to: .main) }
-        guard let stub = appendStub(of: record, at: from) else { return false }
-        KeyIndex.move(slot, to: stub)
-        evictor.counts.spilled += 1
-        return true
-    }
-
-    private mutating func appendStub(
-        of record: RecordView, at address: RecordAddress
-    ) -> RecordAddress? {
-        let size = record.stubSize
-        guard let stub = segments.append(size, to: .stubs) else { return nil }
-        record.writeStub(at: segments.bases.pointer(stub), of: address)
-        segments.didWrite(at: stub)
-        counters.candidates.count(record, by: -1)
-        return stub
-    }
-
-    /// Processes the next record of the on-disk segment being compacted, loading it into memory if
-    /// it is live. Returns the bytes read; nil if space ran out or a disk read is pending.
-    private mutating func compactColdRecord() -> Int? {
-        guard compactor.isResident(segments.states[compactor.victim]) else { return nil }
-        let start = RecordAddress(segment: compactor.victim, offset: compactor.position)
-        guard
-            let record = RecordView.validated(
-                segments.writtenBytes(at: start), checkingCRC: true, isStored: true)
-        else { return salvage(compactor.victim) }
-        let size = record.size
-        if !segments.states[start.segment].dead.contains(start.offset) {
-            // A misdirected write can leave a record with a valid checksum that has no stub.
-            guard let slot = index.slot(of: record.key, index.hash(of: record), segments.bases)
-            else { return salvage(compactor.victim) }
-            guard loadIntoMemory(slot) else { return nil }
-        }
-        compactor.resume(at: start.offset + size)
-        return size
-    }
-
-    /// Copies a spilled record back into memory, replacing its stub.
-    private mutating func loadIntoMemory(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
-        let stub = segments.bases.record(RecordAddress(slot: slot.pointee))
-        if stub.isExpiring, stub.isExpired(at: now) {
-            return convertToTombstone(stub, slot)
-        }
-        if !dictionaries.outdated.isEmpty,
-            recompress(at: stub.coldAddress, slot, to: .main, mayUseReserve: true)
-        {
-            return true
-        }
-        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true) else {
-            return false
-        }
-        segments.bases.pointer(to).copyMemory(from: stub.coldRecord.start, byteCount: stub.size)
-        segments.didWrite(at: to)
-        compactor.copiedBytes += UInt64(stub.size)
-        counters.candidates.count(segments.bases.record(to), by: 1)
-        replace(slot, stub, by: to)
-        return true
-    }
-
-    /// Recovers the records of a corrupt on-disk segment. Record boundaries after the corruption
-    /// are known only from the in-memory stubs that point into the segment, so each stub's record
-    /// is verified and either loaded into memory or dropped.
-    package mutating func salvage(serial: UInt64) {
-        let number = segments.states.firstIndex { $0.isCold && $0.serial == serial }
-        if let number { _ = salvage(number) }
-    }
-
-    private mutating func salvage(_ number: Int) -> Int? {
-        let size = segments.states[number].tail
-        var found: [(address: RecordAddress, hash: KeyHash)] = []
-        for partition in Partition.all {
-            index.forEachSlot(in: partition) { slot in
-                let address = RecordAddress(slot: slot.pointee)
-                let record = segments.bases.record(address)
-                guard record.isStub, record.coldAddress.segment == number else { return }
-                found.append((address, index.hash(of: record)))
-            }
-        }
-        for (address, hash) in found {
-            guard let slot = index.slot(at: address, hash) else { continue }
-            if !segments.bases.record(address).isFullRecordValid {
-                dropCorrupt(address, hash)
-            } else if !loadIntoMemory(slot) {
-                return nil
-            }
-        }
-        return size
-    }
-
-    /// Removes a corrupt record, so that anti-entropy restores it from the other replicas.
-    private mutating func dropCorrupt(_ address: RecordAddress, _ hash: KeyHash) {
-        corruptOnDisk.append(hash.partition)
-        remove(address, hash)
-    }
-
-    /// Verifies the record of a key that a reader reported as corrupt, and removes it if it is.
-    package mutating func dropCorrupt(_ key: GrepvineKey) {
-        key.bytes.withUnsafeBytes { _ = load($0, hash(of: $0, partition: Partition(of: key))) }
-    }
-
-    package var hasCorruptRecords: Bool { !corruptOnDisk.isEmpty }
-
-    /// Returns the partition of each record that was found corrupt on disk and removed since the
-    /// last call.
-    package mutating func takeCorruptPartitions() -> [Partition] {
-        exchange(&corruptOnDisk, with: [])
-    }
-
-    /// Returns the record of a key for a caller that will read its value. It is verified if it was
-    /// spilled, and decompressed. If it is corrupt, it is removed and the result is nil.
-    package mutating func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
-        guard let record = access(key, hash) else { return nil }
-        if let original = original(of: record) { return original }
-        if let slot = index.slot(of: key, hash, segments.bases) {
-            dropCorrupt(RecordAddress(slot: slot.pointee), hash)
-        }
-        return nil
-    }
-
-    /// Returns the address that the key index should hold for a record restored from a previous
-    /// boot: the record's own address or, if its segment stays on disk, that of a new in-memory
-    /// stub or copy.
-    private mutating func addressToIndex(of record: RecordView, at address: RecordAddress)
-        -> RecordAddress
-    {
-        guard segments.states[address.segment].isCold else { return address }
-        if !record.isWorthSpilling, let copy = segments.append(copyOf: record, to: .unspillable) {
-            markDead(address, record.size)
-            return copy
-        }
-        // Fall back to an in-memory stub that points at the record on disk. A stub needs no disk
-        // space, so this works even if copying the record failed.
-        if let stub = appendStub(of: record, at: address) { return stub }
-        fatalError("out of memory while loading the keys of records on disk")
-    }
-}
-
-/// Compression as a tier of the store (docs/design/storage.md). A compressed copy replaces a record
-/// in the way that compaction moves one, so versions and digests do not change.
-extension RecordStore {
-    /// The memory use above which writes compress, so that nothing is spilled or refused because
-    /// the worker is behind. A store that may evict gets there only if it finds nothing to evict.
-    private var inlineThreshold: Int {
-        if isEvicting { return capacity + transientBytes }
-        return evictor.mode == .spilling ? evictionThresholds.soft : capacity - capacity / 32
-    }
-
-    /// Whether values are compressed before they reach the main queue. Most leave the small queue
-    /// unread, so this pays only if that queue is long, and turns over slowly or needs more space.
-    var compressesSmallQueue: Bool {
-        guard isEvicting, configuration.compression != .always else { return true }
-        let bytes = segments.states.reduce(0) { $0 + ($1.isInSmallQueue ? $1.liveBytes : 0) }
-        return bytes > liveBytes / 4
-            && (evictor.recentlyEvictedBytes < capacity / 2
-                || evictor.ghosts.smallQueueShare > 0.25)
-    }
-
-    /// Whether the store evicts, and takes so many writes that LZ4 HC needs over 2 % of a core.
-    private var compressesFast: Bool { isEvicting && evictor.recentBytes > 4 << 20 }
-
-    /// Whether a segment was sealed or promoted since the last call of `nextCompressionJob`.
-    package var mayHaveCompressionJob: Bool { compressor.searchedAt != segments.nextSerial }
-
-    /// Whether values can be read without a dictionary and without the disk.
-    package var holdsValuesInPlace: Bool {
-        dictionaries.all.isEmpty && !isCompressing && !hasColdValues && !hasWitnesses
-    }
-
-    var isCompressing: Bool {
-        configuration.compression == .always
-            || configuration.compression == .whenScarce && usedBytes > capacity / 7 * 4
-    }
-
-    /// The number of the segment being compressed; 0 if there is none or it has left memory.
-    private var compressionVictim: Int { compressor.victim(in: segments) }
-
-    /// Frees and retires dictionaries, and finds new work. Call about ten times per second.
-    package mutating func tickCompression() {
-        decompressor.trim()
-        compressor.isPaused = false
-        removeUnusedDictionaries()
-        guard isCompressing else { return }
-        compressor.tick()
-        // The frequencies are cleared every 100 seconds, unless the eviction scan does that.
-        let partition = Partition(number: UInt16(compressor.ticks % Partition.count))
-        if !configuration.evictsOrSpills {
-            index.forEachSlot(in: partition) { $0.frequency = 0 }
-        }
-        guard compressor.ticks % 8 == 0 else { return }
-        if compressionVictim == 0 { compressor.releaseCompressor() }
-        let hasRetired = dictionaries.retireObsolete()
-        _ = dictionaries.repair()
-        if hasRetired { compressor.forgetDictionary() }
-        let minBytes = configuration.minCompressionBytes
-        for number in segments.states.indices where !segments.states[number].isFree {
-            let tail = segments.states[number].tail
-            segments.updateCompression(number) {
-                if hasRetired || partition.number == 0 && ($0.hasSkipped || $0.wasOverwritten) {
-                    $0.restart()
-                }
-                if hasRetired || tail - $0.ready >= minBytes { $0.ready = tail }
-            }
-        }
-    }
-
-    private mutating func removeUnusedDictionaries() {
-        let current = compressionVictim == 0 ? nil : compressor.dictionaryID
-        for file in dictionaries.removeUnused(except: current) { segments.discard(file) }
-        if dictionaries.all[id: compressor.dictionaryID] == nil { compressor.forgetDictionary() }
-    }
-
-    /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
-    package mutating func nextCompressionJob() -> CompressionJob? {
-        compressor.searchedAt = segments.nextSerial
-        return nextJob(
-            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 2), isInline: false)
-    }
-
-    /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
-    @inline(__always)
-    package mutating func compress(toFit size: Int) {
-        if size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
-            configuration.compression != .off
-        {
-            compressInline(toFit: size)
-        }
-    }
-
-    @inline(never)
-    private mutating func compressInline(toFit size: Int) {
-        guard size <= capacity else { return }
-        var budget = CompressionState.inlineAllowance + size * CompressionState.inlineRatio
-        let batch = min(CompressionState.inlineBatchBytes, segments.maxSegmentSize)
-        while budget > 0, usedBytes + size > inlineThreshold {
-            guard let job = nextJob(of: batch, isInline: true) else {
-                compressor.exhaustedAt = segments.nextSerial
-                return
-            }
-            apply(job.run())
-            budget -= job.cost + 1
-            if case .batch = job.work { compressor.inlineBytes += UInt64(job.cost) }
-        }
-    }
-
-    private mutating func nextJob(of bytes: Int, isInline: Bool) -> CompressionJob? {
-        let hasSpace = segmentLog?.isOutOfSpace != true && !compressor.isPaused
-        if !hasSpace || !segments.states[compressionVictim].awaitsCompression {
-            if hasSpace, compressor.probedEnd > 0 { segments.sealIfMostlyDead(compressionVictim) }
-            let next =
-                (isInline || isCompressing) && hasSpace ? nextToCompress(isInline: isInline) : 0
-            compressor.begin(next, serial: segments.states[next].serial)
-        }
-        let number = compressionVictim
-        guard let segment = segments.states[number].snapshot(dictionaries.all) else { return nil }
-        let start = segments.states[number].compression.examined
-        let range = start..<min(segment.tail, start + CompressionState.probeBytes)
-        compressor.trust(range)
-        // A cache compresses on the node's thread when it copies records, and its clients wait.
-        let isHurried = isInline && isEvicting
-        let isFast = isHurried || compressesFast
-        let (work, cost) =
-            if start < compressor.probedEnd,
-                let dictionary = dictionaries.all[id: compressor.dictionaryID]
-            {
-                batch(in: number, from: start, bytes: bytes, dictionary, isFast: isFast)
-            } else {
-                probe(range, mayTrain: !isHurried || dictionaries.all.isEmpty)
-            }
-        return CompressionJob(
-            number: number, segment: segment, retired: dictionaries.retired, isFast: isFast,
-            work: work, cost: cost)
-    }
-
-    /// Returns the oldest segment with records to examine, or 0. Values that are being read follow
-    /// when there is no such segment and memory is nearly full.
-    private mutating func nextToCompress(isInline: Bool) -> Int {
-        if let number = oldestSegment(where: { $0.awaitsCompression && !$0.isInSmallQueue }) {
-            return number
-        }
-        if isInline || compressesSmallQueue,
-            let number = oldestSegment(where: { $0.awaitsCompression })
-        {
-            return number
-        }
-        guard isInline || usedBytes > inlineThreshold - capacity / 16,
-            let number = oldestSegment(where: { $0.compression.hasSkipped && !$0.isOpen })
-        else { return 0 }
-        segments.updateCompression(number) { $0.restart(includingRead: true) }
-        return number
-    }
-
-    private func oldestSegment(where isDue: (SegmentState) -> Bool) -> Int? {
-        let states = segments.states
-        let busy = compactor.victim
-        // A full compaction's old segments have expired values, which no dictionary may learn.
-        let boundary = fullCompaction.boundary
-        return states.indices.filter {
-            !states[$0].isCold && states[$0].serial >= boundary && $0 != busy && isDue(states[$0])
-                && !expectsDemotion(of: states[$0])
-        }
-        .min { states[$0].queuePosition < states[$1].queuePosition }
-    }
-
-    private func probe(_ range: Range<Int>, mayTrain: Bool) -> (CompressionJob.Work, cost: Int) {
-        let active = dictionaries.active
-        let cost = range.count / CompressionState.scanSpeedup
-        if !compressor.trains, let current = active[id: compressor.dictionaryID] {
-            return (.probe(range, candidates: [current], newSize: 0), cost)
-        }
-        return (
-            .probe(range, candidates: [.empty] + active, newSize: mayTrain ? newDictionarySize : 0),
-            cost
-        )
-    }
-
-    /// The size limit of a further dictionary in bytes; 0 if there is no room for one.
-    private var newDictionarySize: Int {
-        let kept = dictionaries.all.filter { !dictionaries.outdated.contains($0.id) }
-        let bytes = kept.reduce(0) { $0 + $1.footprint }
-        let hasRoom =
-            kept.count < DictionaryTable.maxCount && bytes <= capacity / (isEvicting ? 64 : 20)
-        return hasRoom ? min(BlockDictionary.maxSize, capacity / 128) : 0
-    }
-
-    /// Selects the next records of the victim, and counts them as examined.
-    private mutating func batch(
-        in number: Int, from start: Int, bytes: Int, _ dictionary: ValueDictionary, isFast: Bool
-    ) -> (CompressionJob.Work, cost: Int) {
-        var progress = segments.states[number].compression
-        let sparesRead =
-            configuration.compression != .always && !progress.includesRead && !isEvicting
-        var offsets = [Int]()
-        var cost = 0
-        while progress.examined < min(compressor.probedEnd, start + bytes), cost < bytes {
-            var group = group(in: number, from: progress.examined)
-            progress.examined = group.end
-            for position in 0..<group.count {
-                let (address, hash) = group[position]
-                let record = segments.bases.record(address)
-                guard record.needsCompression(retired: dictionaries.retired),
-                    let slot = index.slot(at: address, hash)
-                else { continue }
-                if sparesRead, !record.isCompressed, slot.frequency > 0 {
-                    progress.hasSkipped = true
-                } else {
-                    offsets.append(address.offset)
-                    cost += record.originalSize
-                }
-            }
-        }
-        segments.updateCompression(number) { $0 = progress }
-        let blockCompressor = compressor.beginBatch(
-            of: cost, with: dictionary.content, isFast: isFast)
-        return (
-            .batch(offsets, dictionary, blockCompressor),
-            max(cost, (progress.examined - start) / CompressionState.scanSpeedup)
-        )
-    }
-
-    /// Applies the result of a job, as far as its records are still current.
-    package mutating func apply(_ result: CompressionJob.Result) {
-        let number = result.job.number
-        guard segments.states.indices.contains(number),
-            result.job.segment.serial >= fullCompaction.boundary,
-            segments.states[number].segment?.base
-                == .init(mutating: result.job.segment.bytes.baseAddress)
-        else { return }
-        switch result.job.work {
-        case .probe(let range, let candidates, _):
-            // A write may have probed the same records meanwhile.
-            guard number == compressionVictim, compressor.probedEnd <= range.lowerBound,
-                segments.states[number].compression.examined == range.lowerBound
-            else { return }
-            applyProbe(result, among: candidates)
-        case .batch(let offsets, let dictionary, let blockCompressor):
-            compressor.endBatch(
-                returning: blockCompressor, hasShrunk: 2 * result.offsets.count >= offsets.count)
-            let deadBytes = segments.totals.deadBytes
-            if dictionaries.all[id: dictionary.id]?.content !== dictionary.content
-                || !dictionary.isIntact
-                || !install(result)
-            {
-                segments.updateCompression(number) { $0.hasSkipped = true }
-            }
-            compactInProportion(to: max(0, segments.totals.deadBytes - deadBytes))
-        }
-    }
-
-    private mutating func applyProbe(
-        _ result: CompressionJob.Result, among candidates: [ValueDictionary]
-    ) {
-        guard let chosen = result.dictionary else {
-            guard compressor.recordFailure(result) else { return }
-            return segments.updateCompression(result.job.number) { $0.examined = result.end }
-        }
-        let isNew = candidates[id: chosen.id] == nil && add(chosen)
-        let id = (dictionaries.active[id: chosen.id] ?? .empty).id
-        compressor.recordSuccess(result, with: id, isNew: isNew, isEvicting: isEvicting)
-    }
-
-    /// Replaces records with their compressed copies. Returns false if space ran out.
-    private mutating func install(_ result: CompressionJob.Result) -> Bool {
-        let number = result.job.number
-        let serial = result.job.segment.serial
-        let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
-        return result.records.withUnsafeBytes { records in
-            var position = 0
-            for offset in result.offsets where segments.states[number].serial == serial {
-                let copy = RecordView(start: records.baseAddress.unsafelyUnwrapped + position)
-                position += copy.size
-                let from = RecordAddress(segment: number, offset: offset)
-                let hash = hash(of: copy)
-                guard let slot = index.slot(at: from, hash) else { continue }
-                guard install(copy, in: slot, to: queue) else {
-                    compressor.isPaused = true
-                    return false
-                }
-            }
-            return true
-        }
-    }
-
-    /// Replaces a slot's record with a compressed copy. Returns false if there is no space.
-    private mutating func install(
-        _ copy: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
-        mayUseReserve: Bool = false
-    ) -> Bool {
-        guard let to = segments.append(copyOf: copy, to: queue, mayUseReserve: mayUseReserve) else {
-            return false
-        }
-        let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
-        costlyInvariant(
-            copy.version == stored.version, rule: "V2",
-            "a compressed copy of \(copy.version) replaces its own original, not \(stored.version)")
-        counters.replace(stored, by: copy)
-        if stored.isCompressed { dictionaries.count(stored, by: -1) }
-        dictionaries.count(copy, by: 1)
-        replace(slot, stored, by: to)
-        return true
+    /// Expires a few values, unless that has already found nothing at the current time.
+    mutating func expireUnlessIdle() {
+        guard expiryScan.idleAt != now else { return }
+        if expire(budget: 64, now: now) == 0 { expiryScan.idleAt = now }
     }
 }
 
@@ -2590,7 +1237,7 @@ extension RecordStore {
     }
 
     /// Adds a dictionary. Returns false if its id is taken or the log has no space.
-    private mutating func add(_ dictionary: ValueDictionary) -> Bool {
+    mutating func add(_ dictionary: ValueDictionary) -> Bool {
         guard dictionaries.all[id: dictionary.id] == nil else { return false }
         var file: UInt64?
         if segmentLog != nil {
@@ -2806,7 +1453,8 @@ extension RecordStore {
     ) -> Bool {
         guard let slot = index.slot(of: record.key, hash, segments.bases) else {
             addToCounters(RecordWriter.Source(record), replacing: nil)
-            index.insert(hash, addressToIndex(of: record, at: address), segments.bases)
+            let indexed = diskTier.addressToIndex(of: record, at: address, in: &self)
+            index.insert(hash, indexed, segments.bases)
             return true
         }
         let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
@@ -2817,7 +1465,8 @@ extension RecordStore {
             removeFromCounters(stored, Int(stored.partition.number))
             counters.add(RecordWriter.Source(record))
         }
-        replace(slot, stored, by: addressToIndex(of: record, at: address))
+        let indexed = diskTier.addressToIndex(of: record, at: address, in: &self)
+        replace(slot, stored, by: indexed)
         return true
     }
 }

@@ -238,7 +238,7 @@ struct SpillTests {
                 store.segments.states[$0].queuePosition < store.segments.states[$1].queuePosition
             }
             if let next, store.compactor.victim == 0 {
-                store.beginCompaction(of: next)
+                store.compactor.begin(next, in: store)
             }
             _ = store.compact(budget: 8_000, now: now)
             compacting = store.compactor.victim

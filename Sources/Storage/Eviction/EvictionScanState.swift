@@ -1,18 +1,5 @@
 import GrepvineDistCore
 
-/// Eviction counters since startup, by cause.
-package struct EvictionCounts: Hashable, Sendable {
-    /// Values evicted because they had not been read recently.
-    package var unread: UInt64 = 0
-    package var expired: UInt64 = 0
-    /// Values evicted because another owner of the partition reported that it had evicted them.
-    package var byPeer: UInt64 = 0
-    /// Values spilled to disk. These remain readable and are not included in `total`.
-    package var spilled: UInt64 = 0
-
-    package var total: UInt64 { unread + expired + byPeer }
-}
-
 /// The state of the eviction scan (rule E1): S3-FIFO applied to log segments.
 ///
 /// Segments wait in two FIFO queues: the small one for recent writes, and the main one for segments
@@ -41,13 +28,6 @@ struct EvictionScanState {
     private var isDecider = [Bool](repeating: true, count: Partition.count)
     /// The serials of the segments that hold no candidate, by number.
     private var skippedSegments: [Int: UInt64] = [:]
-    /// The partitions whose records have yet to be marked as read.
-    var unmarked = PartitionSet()
-    var counts = EvictionCounts()
-    var history: EvictionHistory
-    var ghosts = GhostQueue()
-    var notices = EvictionNotices()
-    var time = GrepvineTime(milliseconds: 0)
 
     /// The number of scans after which even the most popular record is evicted.
     private static let maxPasses = 4
@@ -60,10 +40,6 @@ struct EvictionScanState {
         mode = configuration.spills ? .spilling : .evicting
         // Nothing can be deleted while the log is being loaded.
         if configuration.evictsOnlyExpiring { mode = .paused }
-        let entries = configuration.evictionHistorySize.map { $0 * Partition.count }
-        history = EvictionHistory(
-            capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 1024,
-            preallocate: configuration.evicts && !configuration.evictsOnlyExpiring)
     }
 
     /// Changes the mode, and abandons the scan.
@@ -91,11 +67,12 @@ struct EvictionScanState {
     }
 
     /// Starts on the next segment, and returns its number; nil if there is no candidate.
-    mutating func beginScan(in segments: borrowing SegmentTable) -> Int? {
+    ///
+    /// - Parameter smallShare: The share of the live bytes that the small queue should hold.
+    mutating func beginScan(in segments: borrowing SegmentTable, smallShare: Double) -> Int? {
         guard
             let number = segments.nextToEvict(
-                isSpilling: mode == .spilling, smallShare: ghosts.smallQueueShare,
-                skipping: skippedSegments)
+                isSpilling: mode == .spilling, smallShare: smallShare, skipping: skippedSegments)
         else { return nil }
         victim = number
         serial = segments.states[number].serial

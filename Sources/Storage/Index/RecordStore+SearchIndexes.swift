@@ -19,13 +19,14 @@ extension RecordStore {
     /// no segment is due or there is no memory for its index.
     package func nextToIndex() -> SegmentIndexingJob? {
         guard indexReservation.isComplete else { return nil }
-        let compressesSmallQueue = compressesSmallQueue
+        let compressesSmallQueue = Compressor.compressesSmallQueue(in: self)
         var best = (priority: 0, gain: 0, number: 0)
         for (number, state) in segments.states.enumerated() {
             // A segment may await demotion, and so its compression, for as long as the store rests.
             let isLeaving =
                 state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
-                && (compressesSmallQueue || !state.isInSmallQueue) && !expectsDemotion(of: state)
+                && (compressesSmallQueue || !state.isInSmallQueue)
+                && !demoter.expectsDemotion(of: state, in: self)
             let priority = state.isInSmallQueue ? 0 : 1
             let gain = isLeaving ? 0 : gain(of: state)
             if gain > 0, (priority, gain) > (best.priority, best.gain) {

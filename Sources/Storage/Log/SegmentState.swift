@@ -46,7 +46,7 @@ struct SegmentState {
     var indexedBytes = 0
     var indexing = SegmentIndexingActivity()
     var compression = CompressionProgress()
-    /// The offset up to which the `DemotionScan` has examined the records.
+    /// The offset up to which the `Demoter` has examined the records.
     var demotedEnd = 0
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
     /// copy-on-write.
@@ -60,6 +60,8 @@ struct SegmentState {
     var liveBytes: Int { tail - deadBytes }
     /// Whether the segment is in S3-FIFO's small queue.
     var isInSmallQueue: Bool { queue == .new || queue == .compressed }
+    /// The queue for a compressed copy or a witness of one of the segment's records.
+    var queueForSmallerRecords: SegmentCategory { queue == .main ? .main : .compressed }
     var awaitsDemotion: Bool { demotedEnd < tail && !isCold && queue != .stubs }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
     var deadShare: Double { Double(deadBytes) / Double(max(1, tail)) }

@@ -1,0 +1,447 @@
+import GrepvineDistCore
+
+/// Eviction under memory pressure (rule E1, docs/design/deletion.md).
+///
+/// The evictor scans segments in the order of S3-FIFO, and frees the records that have not been
+/// read. It first lets the `Demoter` give up copies. In a store that spills, it hands its victims
+/// to the `DiskTier` instead.
+///
+/// Any version would be accepted for an absent key, even one older than the evicted value. The
+/// `history` therefore keeps the timestamp of each evicted record. The store rejects writes up to
+/// that timestamp, and reports it to readers.
+final class Evictor {
+    private var scan: EvictionScanState
+    private var ghosts = GhostQueue()
+    /// The partitions whose records have yet to be marked as read.
+    private var unmarked = PartitionSet()
+    private(set) var counts = EvictionCounts()
+    var history: EvictionHistory
+    var notices = EvictionNotices()
+    /// The time after which the evictions of `volatile-s3fifo` are dated.
+    var time = GrepvineTime(milliseconds: 0)
+
+    /// The size in bytes up to which the value of an atomic command may be a lock or a counter.
+    /// Larger ones are usually ordinary values, which some libraries write with `NX`.
+    private static let maxLockSize = 128
+    /// The number of records that one call marks as read, in about half a millisecond.
+    private static let marksPerSlice = 64 << 10
+    /// The recent writes above which LZ4 HC would need over 2 % of a core.
+    private static let fastWriteBytes = 4 << 20
+
+    init(_ configuration: StoreConfiguration) {
+        scan = EvictionScanState(configuration)
+        let entries = configuration.evictionHistorySize.map { $0 * Partition.count }
+        history = EvictionHistory(
+            capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 1024,
+            preallocate: configuration.evicts && !configuration.evictsOnlyExpiring)
+    }
+
+    var mode: EvictionMode { scan.mode }
+    /// The memory of the history and the ghost queue.
+    var tableBytes: Int { history.bytes + ghosts.bytes }
+    /// The bytes still to evict for another owner.
+    var requestedBytes: Int { scan.requestedBytes }
+    /// The bytes of the chunks that await deletion, because `volatile-s3fifo` evicted their root.
+    var orphanedBytes: Int { scan.orphanedBytes }
+    /// Whether clients write so much that compression must be fast.
+    var isWrittenFast: Bool { scan.recentBytes > Self.fastWriteBytes }
+
+    /// Whether new values stay for a while: the store turns over slowly, or keys that return have
+    /// enlarged the small queue.
+    func keepsNewValues(capacity: Int) -> Bool {
+        scan.recentlyEvictedBytes < capacity / 2 || ghosts.smallQueueShare > 0.25
+    }
+
+    /// Returns the number of the segment being scanned; 0 if there is none or it has been freed.
+    @inline(__always)
+    func victim(in segments: borrowing SegmentTable) -> Int { scan.victim(in: segments) }
+
+    /// Whether this node makes the eviction decisions for the key's partition.
+    func decides(_ hash: KeyHash) -> Bool { scan.decides(hash) }
+
+    func decide(for partitions: [Partition]) { scan.decide(for: partitions) }
+
+    func isGhost(_ hash: KeyHash) -> Bool { ghosts.contains(hash) }
+
+    /// Evicts about this many bytes soon, for another owner.
+    func request(_ bytes: Int) { scan.request(bytes) }
+
+    /// Ages the estimates. Call about ten times per second.
+    func tick() { scan.tick() }
+
+    /// Changes the mode. Returns false, and keeps it, if a partly spilled segment cannot be finished.
+    func setMode(_ newMode: EvictionMode, in store: inout RecordStore) -> Bool {
+        while mode == .spilling, store.evictionVictim != 0 {
+            guard spillGroup(force: false, in: &store) != nil else { return false }
+        }
+        scan.setMode(newMode)
+        return true
+    }
+
+    // MARK: Making room
+
+    /// Performs eviction work in proportion to the size of an incoming record.
+    func evictInProportion(to size: Int, in store: inout RecordStore) {
+        guard store.needsRoom(for: size) else { return scan.didFindRoom() }
+        let isUrgent = store.isEvictionUrgent(for: size)
+        guard let debt = scan.charge(size, isUrgent: isUrgent) else { return }
+        let isPaced = store.isEvicting && !isUrgent && requestedBytes == 0
+        let share = isPaced ? EvictionScanState.share(forDebt: debt) : .max
+        evict(debt, for: size, freeingAtMost: share, in: &store)
+    }
+
+    /// Makes room for the writes of the next tick, so that they need not evict. Returns the bytes
+    /// scanned.
+    func evictInBackground(_ budget: Int, in store: inout RecordStore) -> Int {
+        let headroom = store.isEvicting ? min(scan.bytesPerTick, store.capacity / 64) : 0
+        return evict(budget, for: headroom, in: &store)
+    }
+
+    /// Scans about `budget` bytes, until `size` more bytes fit or `share` bytes are freed. Returns
+    /// the bytes scanned.
+    @discardableResult
+    func evict(
+        _ budget: Int, for size: Int, freeingAtMost share: Int = .max, in store: inout RecordStore
+    ) -> Int {
+        guard mode != .paused else { return 0 }
+        let initialBytes = store.lastingBytes
+        var scanned = 0
+        var mayDemote = store.demoter.isEnabled && store.isEvicting
+        while scanned < budget, store.needsRoom(for: size),
+            initialBytes - store.lastingBytes < share, !notices.isFull
+        {
+            // Expired values and further copies go first, because freeing them costs no key.
+            if scanned == 0 { store.expireUnlessIdle() }
+            let isUrgent = store.isEvictionUrgent(for: size)
+            let liveBytes = store.liveBytes
+            if mayDemote, let groupBytes = store.demoter.step(in: &store) {
+                scanned += groupBytes
+                // An urgent write cannot wait for a long scan that frees nothing.
+                if !isUrgent || store.liveBytes < liveBytes { continue }
+            } else {
+                mayDemote = false
+            }
+            guard store.evictionVictim != 0 || chooseVictim(in: store) else { break }
+            let groupBytes =
+                mode == .spilling
+                ? spillGroup(force: isUrgent, in: &store)
+                : evictGroup(isUrgent: isUrgent, in: &store)
+            guard let groupBytes else { break }
+            scanned += groupBytes
+        }
+        return scanned
+    }
+
+    /// Spills the next few records of the victim, and releases its memory after the last one.
+    /// Returns the bytes scanned; nil if the scan cannot continue now.
+    ///
+    /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
+    func spillGroup(force: Bool, in store: inout RecordStore) -> Int? {
+        let victim = store.evictionVictim
+        let start = scan.position
+        var group = store.group(in: victim, from: start)
+        for number in 0..<group.count {
+            let (address, hash) = group[number]
+            guard store.diskTier.spill(address, hash, force: force, in: &store) else {
+                scan.resume(at: address.offset)
+                return nil
+            }
+        }
+        scan.resume(at: group.end)
+        let end = group.end
+        guard store.evictionVictim != 0, end >= store.segments.states[victim].tail else {
+            return end - start
+        }
+        costlyInvariant(
+            end == start || !store.isIndexed(segment: victim), rule: "D3",
+            "the index holds only stubs for segment \(victim), which is leaving memory")
+        guard store.segments.spill(victim) else { return nil }
+        scan.endScan()
+        return max(1, end - start)
+    }
+
+    private func chooseVictim(in store: borrowing RecordStore) -> Bool {
+        let isSpilling = mode == .spilling
+        // `volatile-s3fifo` would scan all segments in vain if no client's key expires.
+        if store.configuration.evictsOnlyExpiring, !isSpilling,
+            store.counters.totals.expiring <= store.expiringInternalKeys
+        {
+            return false
+        }
+        let smallShare = ghosts.smallQueueShare
+        guard let victim = scan.beginScan(in: store.segments, smallShare: smallShare) else {
+            return false
+        }
+        // The index is about to point at stubs instead of this segment's records, so it cannot be
+        // compacted any further.
+        if isSpilling { store.compactor.end(victim) }
+        return true
+    }
+
+    /// Examines the next few records of the victim, and evicts the eligible ones. Returns the bytes
+    /// scanned.
+    private func evictGroup(isUrgent: Bool, in store: inout RecordStore) -> Int {
+        let victim = store.evictionVictim
+        let start = scan.position
+        var group = store.group(in: victim, from: start)
+        scan.resume(at: group.end)
+        var hasCandidate = false
+        for number in 0..<group.count {
+            let (address, hash) = group[number]
+            if examine(address, hash, isUrgent: isUrgent, in: &store) { hasCandidate = true }
+        }
+        if hasCandidate { scan.didFindCandidate(in: victim) }
+        if store.evictionVictim != 0, group.end >= store.segments.states[victim].tail {
+            store.segments.moveToMainQueue(victim)
+            scan.endScan()
+            store.compressor.didPromoteSegment()
+        }
+        scan.didScan(group.end - start, isUrgent: isUrgent)
+        return group.end - start
+    }
+
+    /// Evicts a record of the victim, or lowers its frequency. Returns whether the record is a
+    /// candidate for eviction at all.
+    private func examine(
+        _ address: RecordAddress, _ hash: KeyHash, isUrgent: Bool, in store: inout RecordStore
+    ) -> Bool {
+        guard let slot = store.index.slot(at: address, hash), decides(hash) else { return false }
+        let record = store.segments.bases.record(address)
+        if record.contentType.isChunk, !record.isTombstone {
+            return examine(chunk: record, in: &store)
+        }
+        guard policyMayTake(record, in: store) else { return false }
+        if slot.frequency == 0 || record.isExpired(at: store.now) {
+            evictAndNotify(record, slot, hash, in: &store)
+            return true
+        }
+        // An urgent scan can reach the record again before any read, so it lowers less.
+        if store.isInMainQueue(slot) {
+            slot.frequency /= 2
+        } else if !isUrgent {
+            slot.frequency = 1
+        }
+        if !isUrgent { slot.popularity /= 2 }
+        store.demoter.demoteIfAllowed(record, slot, to: .main, in: &store)
+        return true
+    }
+
+    /// A chunk goes with its root. But a root that is rewritten all the time is never scanned, so if
+    /// the scan finds nothing else, such a collection is what fills the memory.
+    private func examine(chunk record: RecordView, in store: inout RecordStore) -> Bool {
+        guard !store.configuration.evictsOnlyExpiring else { return false }
+        if scan.isStuck(liveBytes: store.liveBytes),
+            let chunk = InternalKey.parseChunk(Array(record.key))
+        {
+            evictCollection(chunk.collection, in: &store)
+        }
+        return true
+    }
+
+    /// The tombstone of a delete is never evicted: it must stay until all owners have it. Neither
+    /// is a commit record or a system record, which no client could write again.
+    private func policyMayTake(_ record: RecordView, in store: borrowing RecordStore) -> Bool {
+        if store.configuration.evictsOnlyExpiring {
+            return record.isExpiring && !record.contentType.isPinned && !record.contentType.isChunk
+                && !record.isExpired(at: time + .milliseconds(1))
+        }
+        return record.isExpired(at: store.now)
+            || !record.isTombstone && !record.contentType.isPinned
+    }
+
+    // MARK: Evicting a record
+
+    /// Evicts a record by this store's own decision, and notifies the other owners.
+    private func evictAndNotify(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
+        in store: inout RecordStore
+    ) {
+        guard !store.configuration.evictsOnlyExpiring else {
+            return replaceByTombstone(record, slot, hash, in: &store)
+        }
+        if record.isExpired(at: store.now) {
+            counts.expired += 1
+        } else {
+            counts.unread += 1
+        }
+        let version = record.version
+        notices.queueForOwners(record.key, version)
+        let collection = record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
+        history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
+        remove(record, slot, hash, from: &store)
+        if let collection { evictChunks(of: collection, upTo: version, in: &store) }
+    }
+
+    /// Evicts a value under `volatile-s3fifo`. It becomes a tombstone with the very next version, so
+    /// it loses against every other change of the key. Its expiry is the time of the eviction, so
+    /// only a later round of tombstone GC can purge it.
+    private func replaceByTombstone(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
+        in store: inout RecordStore
+    ) {
+        guard let version = record.version.afterEviction else { return }
+        let evictedAt = time + .milliseconds(1)
+        let source = RecordWriter.Source(
+            key: record.key, version: version, kind: .tombstone, expiry: evictedAt,
+            contentType: .bytes, partition: record.partition,
+            value: UnsafeRawBufferPointer(start: nil, count: 0))
+        guard let address = store.segments.append(source.size, mayUseReserve: true) else { return }
+        counts.unread += 1
+        notices.queueForOwners(record.key, version, expiry: evictedAt)
+        store.write(source, hash, at: address, replacing: record, in: slot, isCopy: false)
+    }
+
+    /// Applies another owner's eviction of `version`. Returns whether a record was removed.
+    func follow(
+        evictionOf key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion,
+        in store: inout RecordStore
+    ) -> Bool {
+        let slot = store.slot(of: key, hash)
+        let stored = slot.map { store.record(in: $0) }
+        // The key has been written again since.
+        if let stored, stored.version > version { return false }
+        history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
+        defer {
+            if store.chunks > 0 {
+                evictChunks(of: GrepvineKey(Array(key)), upTo: version, in: &store)
+            }
+        }
+        guard let slot, let stored, !stored.isDeleted else { return false }
+        if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
+            store.markCollectionChanged(chunk.collection)
+        } else {
+            counts.byPeer += 1
+        }
+        remove(stored, slot, hash, from: &store)
+        return true
+    }
+
+    /// Repeats a batch of logged `PeerEvictionNotice`s after a restart, without counting them.
+    func replay(_ batch: [UInt8], in store: inout RecordStore) {
+        let before = counts
+        defer { counts = before }
+        batch.withUnsafeBytes { bytes in
+            var remaining = bytes
+            while let (key, version, _, size) = PeerEvictionNotice.first(of: remaining) {
+                let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
+                _ = follow(evictionOf: key, hash, upTo: version, in: &store)
+                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+            }
+        }
+    }
+
+    /// Evicts a chunked collection as a whole, and notifies the other owners
+    /// (docs/design/data-types.md). Does nothing if the key holds no such collection.
+    func evictCollection(_ collection: GrepvineKey, in store: inout RecordStore) {
+        guard let root = store.find(collection), !root.isTombstone, root.contentType.isChunked
+        else {
+            return
+        }
+        let version = root.version
+        counts.unread += 1
+        notices.queueForOwners(root.key, version)
+        evict(collection, in: &store)
+        evictChunks(of: collection, upTo: version, in: &store)
+    }
+
+    /// Evicts whatever record the key has, and notifies nobody.
+    func evict(_ key: GrepvineKey, in store: inout RecordStore) {
+        let hash = store.hash(of: key)
+        guard let slot = key.bytes.withUnsafeBytes({ store.slot(of: $0, hash) }) else { return }
+        let record = store.record(in: slot)
+        history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
+        remove(record, slot, hash, from: &store)
+    }
+
+    /// Evicts the chunks that a root of this version can list. Newer chunks belong to a write that
+    /// is still in flight.
+    private func evictChunks(
+        of collection: GrepvineKey, upTo version: GrepvineVersion, in store: inout RecordStore
+    ) {
+        let names = store.chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
+        for name in names {
+            let chunk = InternalKey.chunk(name, of: collection)
+            if let stored = store.find(chunk), stored.version <= version {
+                evict(chunk, in: &store)
+            }
+        }
+    }
+
+    private func remove(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
+        from store: inout RecordStore
+    ) {
+        costlyInvariant(
+            record.clock
+                <= history.limit(of: EvictionHistory.keyID(of: record.key), hash.partition),
+            rule: "E1", "the history covers the evicted version \(record.version)")
+        if store.segments.isPersistent { notices.queueForLog(record.key, record.version) }
+        willEvict(record, slot, hash, in: store)
+        store.remove(slot, hash)
+    }
+
+    /// Accounts for an eviction under either policy, whichever owner has decided it.
+    private func willEvict(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
+        in store: borrowing RecordStore
+    ) {
+        scan.willEvict(record.footprint)
+        guard record.isLive(at: store.now), !record.contentType.isChunk else { return }
+        ghosts.insert(hash, fromMain: store.isInMainQueue(slot), storedKeys: store.liveKeys)
+    }
+
+    // MARK: Writes and reads
+
+    /// Counts a client's write to a store that is half full.
+    func willWrite(_ bytes: Int) { scan.willWrite(bytes) }
+
+    /// Notes that a value was overwritten in place, so that its segment has a candidate again.
+    func didOverwriteValue(in segment: Int) { scan.didFindCandidate(in: segment) }
+
+    /// Returns whether a key that is getting a value skips the small queue: it comes from the ghost
+    /// queue, or may be a lock or a counter, which clients use without reading it.
+    func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash, storedKeys: Int) -> Bool {
+        ghosts.readmit(hash, storedKeys: storedKeys)
+            || source.version.isReadModifyWrite
+                && source.witnessedLength ?? source.value.count <= Self.maxLockSize
+    }
+
+    /// Accounts for a new version of a key, which is appended to the small queue. A key of the main
+    /// queue or the ghost queue is marked, so that it moves on to the main queue.
+    func willReplace(
+        _ stored: RecordView, _ slot: UnsafeMutablePointer<UInt64>,
+        with source: RecordWriter.Source,
+        _ hash: KeyHash, in store: borrowing RecordStore
+    ) {
+        if source.kind == .value {
+            let isRead =
+                stored.isTombstone
+                ? startsAsRead(source, hash, storedKeys: store.liveKeys) : store.isInMainQueue(slot)
+            if isRead { slot.markAsRead() }
+        } else if stored.contentType.isChunk {
+            scan.countOrphans(-stored.footprint)
+        } else if source.version == stored.version.afterEviction {
+            willEvict(stored, slot, hash, in: store)
+            guard stored.contentType.isChunked else { return }
+            let collection = GrepvineKey(Array(stored.key))
+            for name in store.chunkNames(of: collection) {
+                scan.countOrphans(
+                    store.find(InternalKey.chunk(name, of: collection))?.footprint ?? 0)
+            }
+        }
+    }
+
+    /// Lets the records of these partitions survive the next scan, once `continueMarking` has
+    /// reached them.
+    func markAsRead(in partitions: PartitionSet) { unmarked.formUnion(partitions) }
+
+    /// Returns whether another call is needed.
+    func continueMarking(in store: borrowing RecordStore) -> Bool {
+        var marked = 0
+        while marked < Self.marksPerSlice, let partition = unmarked.popFirst() {
+            store.index.forEachSlot(in: partition) { $0.markAsRead() }
+            marked += store.keys(in: partition)
+        }
+        return !unmarked.isEmpty
+    }
+}
