@@ -18,8 +18,11 @@ package struct RecordMemo: Sendable {
         byte(offset).pointee.load(ordering: .relaxed) &>> shift(offset) & 3
     }
 
+    /// Two searches can overwrite each other's bits in a shared byte, which only makes the next one
+    /// compute them again. That is cheaper than a locked instruction for each record.
     package func store(_ bits: UInt8, at offset: Int) {
-        byte(offset).pointee.bitwiseOr((bits & 3) &<< shift(offset), ordering: .relaxed)
+        let others = byte(offset).pointee.load(ordering: .relaxed)
+        byte(offset).pointee.store(others | (bits & 3) &<< shift(offset), ordering: .relaxed)
     }
 
     func clear(at offset: Int) {
