@@ -47,6 +47,62 @@ struct TidinessTests {
             ])
     }
 
+    @Test("no line joins statements through a tuple, except for a swap")
+    func noJoinedStatements() {
+        let found = Repository.swiftFiles.flatMap { file in
+            Self.joinedStatements(in: file.tokens).map {
+                Violation(path: file.path, line: $0, reason: "joined statements")
+            }
+        }
+        #expect(found == [])
+    }
+
+    @Test(
+        "the check finds joined statements, but no swap, returned tuple or type",
+        arguments: [
+            ("let (a, b) = (1, f(2, 3))", true), ("(self.a, b[0]) = (a, 2)", true),
+            ("(a, b) = (b, a)", false), ("let (a, b) = f(1, 2)", false),
+            ("var a: (Int, Int) = (1, 2)", false), ("let (a, b) = (x + 1).divided(by: 2)", false),
+        ])
+    func findsJoinedStatements(source: String, isJoined: Bool) {
+        let file = SwiftFile(TextFile(path: "Planted.swift", text: source))
+        #expect(Self.joinedStatements(in: file.tokens) == (isJoined ? [1] : []))
+    }
+
+    /// Returns the lines on which a tuple is assigned a tuple literal with other elements.
+    private static func joinedStatements(in tokens: [SwiftToken]) -> [Int] {
+        /// Reads from one parenthesis to its partner.
+        func tuple(from start: Int, step: Int) -> (elements: Set<Set<String>>, end: Int) {
+            var elements: [Set<String>] = [[]]
+            var depth = 0
+            var index = start
+            while tokens.indices.contains(index) {
+                let token = tokens[index]
+                if token.kind == .mark, "([{".contains(token.text) { depth += step }
+                if token.kind == .mark, ")]}".contains(token.text) { depth -= step }
+                if depth == 0 { break }
+                if depth == 1, token.isMark(",") {
+                    elements.append([])
+                } else if index != start {
+                    elements[elements.count - 1].insert(token.text)
+                }
+                index += step
+            }
+            return (elements.count > 1 ? Set(elements) : [], index)
+        }
+        return tokens.indices.dropFirst().dropLast().filter { index in
+            guard tokens[index].isMark("="), tokens[index - 1].isMark(")"),
+                tokens[index + 1].isMark("(")
+            else { return false }
+            let left = tuple(from: index - 1, step: -1)
+            let right = tuple(from: index + 1, step: 1)
+            let isType = left.end > 0 && tokens[left.end - 1].isMark(":")
+            let isPattern = left.end > 0 && tokens[left.end - 1].isWord("case")
+            return !isType && !isPattern && !left.elements.isEmpty && !right.elements.isEmpty
+                && left.elements != right.elements
+        }.map { tokens[$0].line }
+    }
+
     @Test("no test is disabled")
     func noDisabledTests() {
         let found = Repository.swiftFiles.filter { $0.path.hasPrefix("Tests/") }.flatMap { file in
