@@ -94,7 +94,7 @@ struct LazyCoordinatorTests {
             let general: ReadCoordinator.Step
             if choice == replies.count {
                 step = lazy.disconnect(at: index)
-                general = eager.receive(.unreachable, from: request.owner)
+                general = eager.receiveFailure(.unreachable, from: request.owner)
             } else {
                 step = lazy.receive(replies[choice], at: index)
                 guard eager.clientMayCount(replies[choice]) else {

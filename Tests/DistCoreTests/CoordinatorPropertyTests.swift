@@ -148,7 +148,7 @@ struct CoordinatorPropertyTests {
             case .request(let request):
                 let owner = Int(request.owner.low)
                 guard roll > 1 else {
-                    if roll == 0 { handle(read.receive(.unreachable, from: request.owner)) }
+                    if roll == 0 { handle(read.receiveFailure(.unreachable, from: request.owner)) }
                     continue
                 }
                 let reply = Self.makeReply(stored[owner], request.wantsValue, recovering[owner])

@@ -50,7 +50,7 @@ struct ReadCoordinatorTests {
         #expect(read.receive(Self.valueReply(4), from: node(0)) == .wait)
         #expect(read.abortOnConflict() == .wait, "no owner has rejected the read yet")
         #expect(
-            read.receive(.refused(.conflict), from: node(1))
+            read.receiveFailure(.refused(.conflict), from: node(1))
                 == .send([Self.request(2, value: false)]))
         guard case .finish(.failed(let quorumFailure)) = read.abortOnConflict() else {
             Issue.record("the read did not abort")
@@ -154,7 +154,8 @@ struct ReadCoordinatorTests {
         _ = read.receive(Self.valueReply(4), from: node(0))
         _ = read.receive(Self.versionReply(6), from: node(1))
         #expect(
-            read.receive(.unreachable, from: node(1)) == .send([Self.request(2, value: false)]))
+            read.receiveFailure(.unreachable, from: node(1))
+                == .send([Self.request(2, value: false)]))
         #expect(
             read.receive(Self.versionReply(4), from: node(2)) == .finish(.value(Self.record(4))))
     }
@@ -215,7 +216,8 @@ struct ReadCoordinatorTests {
     func stale() {
         var (read, _) = Self.staleFirstReply()
         _ = read.receive(Self.valueReply(4), from: node(1))
-        guard case .finish(.failed(let silent)) = read.receive(.unreachable, from: node(2)) else {
+        guard case .finish(.failed(let silent)) = read.receiveFailure(.unreachable, from: node(2))
+        else {
             Issue.record("no end")
             return
         }
@@ -369,8 +371,9 @@ struct ReadCoordinatorTests {
     func failedOwners() {
         var read = Self.read(.quorum)
         #expect(
-            read.receive(.unreachable, from: node(0)) == .send([Self.request(2, value: true)]))
-        let step = read.receive(.notOwner(epoch: 8), from: node(2))
+            read.receiveFailure(.unreachable, from: node(0))
+                == .send([Self.request(2, value: true)]))
+        let step = read.receiveFailure(.notOwner(epoch: 8), from: node(2))
         guard case .finish(.failed(let quorumFailure)) = step else {
             Issue.record("expected a failure, got \(step)")
             return

@@ -55,7 +55,7 @@ struct WitnessReadTests {
     @Test("a read returns the witness if the holder cannot be reached (E6)")
     func silentHolder() {
         var read = Self.awaitingHolder()
-        #expect(read.receive(.unreachable, from: node(2)) == .finish(.witness(Self.header)))
+        #expect(read.receiveFailure(.unreachable, from: node(2)) == .finish(.witness(Self.header)))
     }
 
     @Test("a value is lost only if the holder has its witness too (E6)")
@@ -79,7 +79,8 @@ struct WitnessReadTests {
         _ = read.receive(Self.witness, from: node(0))
         _ = read.receive(.absent(), from: node(1))
         #expect(
-            read.receive(.unreachable, from: node(2)) == .readRepair(Self.witness, to: [node(1)]))
+            read.receiveFailure(.unreachable, from: node(2))
+                == .readRepair(Self.witness, to: [node(1)]))
         #expect(
             read.repairCompleted(version(4), on: node(1), .held) == .finish(.witness(Self.header)))
     }
@@ -97,7 +98,7 @@ struct WitnessReadTests {
         arguments: [ReadCoordinator.ReplicaFailure.refused(.conflict), .overloaded])
     func refusal(_ failure: ReadCoordinator.ReplicaFailure) {
         var read = Self.awaitingHolder()
-        guard case .finish(.failed) = read.receive(failure, from: node(2)) else {
+        guard case .finish(.failed) = read.receiveFailure(failure, from: node(2)) else {
             Issue.record("the read has not failed")
             return
         }
@@ -111,6 +112,6 @@ struct WitnessReadTests {
             read.receive(Self.witness, from: node(0)) == .send([Self.request(1), Self.request(2)]))
         #expect(read.receive(Self.witness, from: node(1)) == .wait)
         #expect(
-            read.receive(.unreachable, from: node(2)) == .finish(.witness(Self.header)))
+            read.receiveFailure(.unreachable, from: node(2)) == .finish(.witness(Self.header)))
     }
 }

@@ -118,7 +118,7 @@ struct StackDepthTests {
                 key: "k",
                 version: GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 5),
                 value: [7])
-            _ = pair.test.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
+            _ = pair.test.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
             for number in 0..<Self.count { pair.send(.get("k", .quorum), number) }
             let absent = ReadReplyMessage(.absent()).encoded()
             for read in pair.sent() where read.kind == .read {

@@ -56,7 +56,7 @@ struct PrefixListingTests {
                 let partition = Partition(of: record.key)
                 for test in cluster.nodes
                 where test.topology?.isOwner(test.node.id, of: partition) == true {
-                    _ = test.node.withReplica { $0.merge(bytes, expected: nil, $1) }
+                    _ = test.node.withReplica { $0.mergeEncoded(bytes, expected: nil, $1) }
                 }
             }
         }

@@ -43,7 +43,7 @@ extension ThreeNodeCluster {
         let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 8)
         let record = Record(key: key, version: version, value: Array("v".utf8)).encoded()
         for index in indexes {
-            _ = nodes[index].node.withReplica { $0.merge(record, expected: nil, $1) }
+            _ = nodes[index].node.withReplica { $0.mergeEncoded(record, expected: nil, $1) }
         }
     }
 }

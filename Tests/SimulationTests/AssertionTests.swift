@@ -139,7 +139,7 @@ extension KeyScenario {
         let record = Record(
             key: "k", version: GrepvineVersion(clock: clock, origin: 2), value: [65])
         simulator.drive(owners[0]) { node, _ in
-            _ = node.replica.merge(record.encoded(), expected: nil, node.context)
+            _ = node.replica.mergeEncoded(record.encoded(), expected: nil, node.context)
         }
     }
 

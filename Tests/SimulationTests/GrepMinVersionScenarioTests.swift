@@ -126,7 +126,7 @@ struct GrepMinVersionScenarioTests {
             contentType: .text,
             value: Array("new needle".utf8))
         scenario.simulator.drive(owner) { node, _ in
-            _ = node.replica.merge(record.encoded(), expected: nil, node.context)
+            _ = node.replica.mergeEncoded(record.encoded(), expected: nil, node.context)
         }
         scenario.advance(1_000)
         guard case .grep(let grep) = scenario.simulator.calls[number].purpose else { return }

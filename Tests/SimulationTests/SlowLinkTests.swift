@@ -131,7 +131,7 @@ struct SlowLinkTests {
         scenario.simulator.network.bandwidth = Self.bandwidth
         scenario.simulator.drive(scenario.nonOwner) { node, moment in
             node.now = moment
-            node.reads.read(
+            node.reads.beginOnGeneralPath(
                 "k", level: .one, atLeast: nil, purpose: .feed(0),
                 deadline: moment.instant + .milliseconds(200), node.context, node.replica)
         }

@@ -52,7 +52,7 @@ struct LazyReadCoordinator {
     /// Records that the owner at `index` cannot reply.
     mutating func disconnect(at index: Int) -> Step {
         createCoordinator()
-        let next = general[0].receive(.unreachable, from: owners[index])
+        let next = general[0].receiveFailure(.unreachable, from: owners[index])
         return step(for: next)
     }
 

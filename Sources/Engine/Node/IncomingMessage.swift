@@ -156,7 +156,8 @@ struct IncomingMessage {
             replica.receiveRead(
                 of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, context)
         case .prepareRejected:
-            node.reads.fail(.refused(.conflict), of: request, from: sender, context, replica)
+            node.reads.handleFailure(
+                .refused(.conflict), of: request, from: sender, context, replica)
         case .promiseRelease:
             try require(node.peerBatches.handleReleases(body.bytes, context, replica))
         case .forwardReply:
@@ -271,7 +272,8 @@ struct IncomingMessage {
             try require(
                 node.peerBatches.handleDeltaBatch(
                     body, from: sender, epoch: epoch, context, replica))
-        case .deltaBaseMissing: node.writes.resend(request, to: sender, context, replica)
+        case .deltaBaseMissing:
+            node.writes.resendWithoutDelta(request, to: sender, context, replica)
         case .track:
             node.trackingTable.handle(try decode(TrackMessage.self), envelope, context, replica)
         case .invalidate: node.tracker.handle(try decode(InvalidateMessage.self), envelope, context)

@@ -12,25 +12,23 @@ package import GrepvineTransport
 extension Node {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the caller
     /// must submit a `Request` instead.
-    package func begin(
-        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
+    package func beginGet(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
         _ id: RequestID,
         as command: AtomicCommand? = nil
     ) -> Bool {
         canAcceptRequests
-            && reads.begin(
-                getting: key, hash, level: level, id, as: command, context, replica)
+            && reads.beginGet(key, hash, level: level, id, as: command, context, replica)
     }
 
     /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
     /// caller must submit a `Request` instead.
-    package func begin(
-        setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
+    package func beginSet(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
         expiry: GrepvineTime?, level: GrepvineConsistency?, _ id: RequestID
     ) -> Bool {
         canAcceptRequests
-            && writes.begin(
-                setting: key, hash, to: value, expiry: expiry, level: level, id, context)
+            && writes.beginSet(key, hash, to: value, expiry: expiry, level: level, id, context)
     }
 
     /// Submits a request on one key. The caller has checked `canAcceptRequests` and must call

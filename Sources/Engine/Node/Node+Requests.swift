@@ -92,19 +92,20 @@ extension Node {
                 command?.isBatch == true
                 ? [] : context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
             if atLeast == nil, others.isEmpty, level == .quorum || written == .zero,
-                reads.begin(key, level, id, as: command, mode: mode, until: end, context, replica)
+                reads.beginDecodedRead(
+                    key, level, id, as: command, mode: mode, until: end, context, replica)
             {
                 return
             }
             let client = ClientRead([.init(id, as: command)] + others, mode: mode)
-            reads.read(
+            reads.beginOnGeneralPath(
                 key, level: level, atLeast: atLeast ?? written, projection: client.projection,
                 purpose: .get(client), deadline: end, context, replica)
         case .trackedGet(let key, let atLeast, let mode):
             guard validate(key, allowingTag: true, id) else { return }
             tracker.beginRead(of: key, id, now: context.now.instant)
             let client = ClientRead([.init(id, as: command)], mode: mode)
-            reads.read(
+            reads.beginOnGeneralPath(
                 key, level: .quorum, atLeast: atLeast ?? written, purpose: .trackedGet(client),
                 deadline: end, context, replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
@@ -113,8 +114,8 @@ extension Node {
                 context.validate(retrying, keepingExpiry: expiration == .keep, id)
             else { return }
             if retrying == nil, (level ?? context.configuration.writeConsistency) == .quorum,
-                writes.begin(
-                    setting: key, value, contentType, expiration, id, until: end, context, replica)
+                writes.beginDecodedSet(
+                    key, value, contentType, expiration, id, until: end, context, replica)
             {
                 return
             }
@@ -228,12 +229,12 @@ extension Node {
         if retrying == nil, context.needsRound(mutation, for: client) {
             atomicCommands.execute(QueuedCommand(mutation, for: client), on: key, context, replica)
         } else if reportsExistence {
-            reads.read(
+            reads.beginOnGeneralPath(
                 key, level: level, atLeast: written, projection: .header, purpose: .delete(client),
                 deadline: end,
                 context, replica)
         } else {
-            writes.write(mutation, for: client, context, replica)
+            writes.beginPlainWrite(mutation, for: client, context, replica)
         }
     }
 
@@ -437,7 +438,7 @@ extension Node {
         guard let read = atomicCommands.proposer.startRound(of: queue, context, replica) else {
             return
         }
-        reads.read(read, context, replica)
+        reads.beginQuorumRead(read, context, replica)
     }
 
     /// Continues the postponed work until the time slice is over.
@@ -569,8 +570,8 @@ extension Node {
         }
         let hasBegun = write.withUnsafeBytes { key, value in
             guard !write.contentType.isCollection else { return false }
-            return writes.begin(
-                setting: key, hash, to: value, contentType: write.contentType,
+            return writes.beginSet(
+                key, hash, to: value, contentType: write.contentType,
                 expiry: write.expiry, level: write.level, write.id, context)
         }
         if hasBegun { return ingest.countStarted(1, of: batch) }
@@ -663,7 +664,7 @@ extension Node {
         switch action {
         case .read(let key, let version, let id):
             guard feeds.beginRead(key, atLeast: version, id: id, context) else { return }
-            reads.read(
+            reads.beginOnGeneralPath(
                 key, level: .one, atLeast: version, purpose: .feed(id),
                 deadline: context.now.instant + context.timeouts.retry * 2, context, replica)
         case .grep(.grepNext(let stream), let id):

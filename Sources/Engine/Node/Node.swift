@@ -159,7 +159,7 @@ package final class Node {
         }
         persisted?.discardAfterLostRecords(
             in: state.topology, plantedBugs: configuration.plantedBugs)
-        if let persisted { replica.restore(persisted, context) }
+        if let persisted { replica.restoreLog(persisted, context) }
         start(with: state.topology)
         dispatchEvents()
     }
@@ -192,7 +192,7 @@ package final class Node {
         case .indexed(let report): indexer.handleIndexed(report, context, replica)
         case .executed(let execution, let id):
             transactions.finishLongRun(execution, of: id, context, replica)
-        case .compressed(let result): replica.compress(after: result, context)
+        case .compressed(let result): replica.continueCompression(after: result, context)
         case .credentials(let result):
             if let change = access.handle(result, context) { propose(change) }
         case .sessionClosed(let session): sessionClosed(session)
@@ -222,7 +222,7 @@ package final class Node {
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
-        if replica.store.mayHaveCompressionJob { replica.compress(after: nil, context) }
+        if replica.store.mayHaveCompressionJob { replica.continueCompression(after: nil, context) }
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier
@@ -296,7 +296,7 @@ package final class Node {
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
         case .read(let requests):
             for request in requests {
-                reads.read(request, context, replica)
+                reads.beginQuorumRead(request, context, replica)
                 dispatchEvents()
             }
         case .localCopyConfirmed(let queue):
@@ -310,14 +310,14 @@ package final class Node {
             atomicCommands.proposer.fenceBlockedRound(of: queue, context, replica)
         case .accept(let requests):
             for request in requests {
-                writes.write(request, context, replica)
+                writes.beginAccept(request, context, replica)
                 dispatchEvents()
             }
         case .transactionAccepted(let id, let version, let acks):
             transactions.handleWrite(.written(version, acks: acks), for: id, context, replica)
-        case .write(let write): writes.write(write, context, replica)
+        case .write(let write): writes.beginOnGeneralPath(write, context, replica)
         case .mutate(let mutation, let client):
-            writes.write(mutation, for: client, context, replica)
+            writes.beginPlainWrite(mutation, for: client, context, replica)
         case .execute(let queued, let key):
             atomicCommands.execute(queued, on: key, context, replica)
         case .holderMissed(let work, let key): perform(holderWaits.add(work, needing: key, context))
@@ -639,7 +639,7 @@ extension Node {
         distributeChanges()
         keyspaceQueries.recordMasters(of: changed, context, replica)
         // Fast-path writes and batch frames belong to the old owners and the old epoch.
-        writes.fallBack(in: changed, context)
+        writes.leaveFastPath(in: changed, context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
         replica.setDigestSecret(new.settings.digestSecret)
         formation.switchTopology(to: new, context, replica)

@@ -471,8 +471,8 @@ extension RedisConnection {
     /// Starts a SET that needs other replicas. Returns false if it must take the general route.
     private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: Node) -> Bool {
         guard
-            node.begin(
-                setting: parser[parsed.command, 1], parsed.hash, to: write.value,
+            node.beginSet(
+                parser[parsed.command, 1], parsed.hash, to: write.value,
                 expiry: write.expiry, level: state.writeLevel, nextRequest)
         else { return false }
         enqueue(parsed.command, write.number, .ok, size: write.value.count)
@@ -517,8 +517,8 @@ extension RedisConnection {
     ) -> Int? {
         let size = node.expectedBytes(key, hash)
         guard size < node.context.budget.minLargeSize,
-            node.begin(
-                getting: key, hash, level: state.readLevel, nextRequest, as: command)
+            node.beginGet(
+                key, hash, level: state.readLevel, nextRequest, as: command)
         else { return nil }
         return size
     }

@@ -227,7 +227,7 @@ package struct AtomicCommandCoordinator: ~Copyable {
         _ requestID: UInt64, _ response: Response, _ context: NodeContext
     ) {
         let pending = remove(requestID)
-        proposer.finish(pending.queued, on: pending.key, response, context)
+        proposer.finishCommand(pending.queued, on: pending.key, response, context)
     }
 
     /// Returns a command that is due, or that a query is about.

@@ -11,6 +11,9 @@ import GrepvineTransport
 /// ordinary write whose version is the ballot. No other write can therefore come between a
 /// command's read and its write (rules C1, C2). A one-phase round promises only on the local
 /// replica, and the others perform both phases when its accept arrives (rule C14).
+///
+/// The usual round comes first in this file: `propose` queues a command, `startRound` evaluates it
+/// on the local copy, `beginAccept` sends the result, and `finishAcceptedRound` replies.
 package struct Proposer: ~Copyable {
     private let inPlace = InPlace()
     private(set) var queues: CommandQueues
@@ -27,8 +30,39 @@ package struct Proposer: ~Copyable {
     private var receivedBefore: Set<ForwardedCommandID> = []
     private var nextRotation = Instant.start
 
+    /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
+    private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
+    /// The number of recent conflicts after which even the key's proposer prepares. Each of the
+    /// two other owners causes one before it forwards its commands.
+    private static let maxOnePhaseConflicts = 3
+    /// Local copies may take this fraction of the pending bytes. Further rounds do without one, which
+    /// costs them only a round trip.
+    private static let localCopyDivisor = 8
+    /// The chunks in flight may take this fraction of a peer's output buffer, which drops what does
+    /// not fit.
+    private static let chunkWindowDivisor = 4
+    /// The delays after a conflict. The first is about one round trip on a local network, and the
+    /// last leaves time for many attempts within an operation timeout.
+    private static let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
+    private static let tooManyCommands = GrepvineError.notApplied(
+        .overloaded,
+        "too many atomic commands are pending on this node; retry later; nothing was written")
+
     /// - Parameter seed: The seed for hashing keys.
     init(seed: UInt64) { queues = CommandQueues(seed: seed) }
+
+    mutating func tick(_ context: NodeContext) {
+        queues.releaseSpareCapacity()
+        conflicts.removeExpired(at: context.now.instant)
+    }
+
+    /// Whether a queue may start a round.
+    package var hasReady: Bool { queues.hasReady }
+
+    /// Returns the next queue that may start a round.
+    package mutating func takeReady(_ store: borrowing RecordStore) -> CommandQueue? {
+        queues.takeReady(store)
+    }
 
     /// A lower bound on the timestamps that the rounds in flight may write.
     package var lowestBallot: HybridTimestamp? {
@@ -44,34 +78,26 @@ package struct Proposer: ~Copyable {
             && conflicts.count(of: replica.store.hash(of: key), now: context.now.instant) > 0
     }
 
+    /// Makes the key's next round use both phases, because an owner has refused a one-phase round.
     package func prepareNextRound(on key: GrepvineKey) { queues[key]?.hasStalePeer = true }
 
-    mutating func tick(_ context: NodeContext) {
-        queues.releaseSpareCapacity()
-        conflicts.removeExpired(at: context.now.instant)
-    }
+    // MARK: A round that succeeds
 
-    /// Whether a queue may start a round.
-    package var hasReady: Bool { queues.hasReady }
-
-    /// Returns the next queue that may start a round.
-    package mutating func takeReady(_ store: borrowing RecordStore) -> CommandQueue? {
-        queues.takeReady(store)
-    }
-
-    // MARK: Rounds
-
+    /// Queues a command behind the others on its key, or refuses it at once.
     mutating func propose(
         _ queued: QueuedCommand, on key: GrepvineKey, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        // A ballot is a timestamp, so it needs the time on which the cluster agrees.
         guard context.isSoleOwner || context.time.isKnown else {
             return sendReply(queued.requester, .failure(NodeContext.timeUnknown), context)
         }
+        // The queues are bounded (rule W6).
         guard count < context.limits.maxPendingOperations else {
             context.metrics.overloaded += 1
             return sendReply(queued.requester, .failure(Self.tooManyCommands), context)
         }
+        // The write would be refused, and its round would fail the commands batched with it.
         guard !replica.lacksSpace(for: queued.command, on: key, context) else {
             context.metrics.overloaded += 1
             let failure = context.outOfSpace(on: context.id)
@@ -91,6 +117,7 @@ package struct Proposer: ~Copyable {
     package mutating func startRound(
         of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) -> QuorumReadRequest? {
+        // A slow command waits for the next time slice, so that other clients are served meanwhile.
         if context.slice.isOver {
             for queued in queue.waiting.prefix(CommandQueue.maxBatchSize)
             where replica.mayBeSlow(queued.command, on: queue.key) {
@@ -102,6 +129,7 @@ package struct Proposer: ~Copyable {
         let round = queue.beginRound(of: size)
         context.takeLead(afterConflicts: queue.conflicts)
         dropLateCommands(of: round, context)
+        // All commands were late.
         guard !round.batch.isEmpty else {
             queue.endRound()
             queues.advance(queue)
@@ -117,6 +145,7 @@ package struct Proposer: ~Copyable {
             costlyInvariant(
                 round.batch.allSatisfy { ballot.clock <= $0.maxBallot }, rule: "C6",
                 "a forwarded command gets no ballot above the fence that its node would write")
+            // The usual case: one phase, on the result of the local copy.
             if let copy, promiseLocally(ballot, for: copy, of: queue, context, replica) {
                 continueRound(of: queue, reading: copy.outcome, isEvaluated: true, context, replica)
                 return nil
@@ -133,10 +162,6 @@ package struct Proposer: ~Copyable {
             isRetry: queue.conflicts > 0)
     }
 
-    /// The number of recent conflicts after which even the key's proposer prepares. Each of the
-    /// two other owners causes one before it forwards its commands.
-    private static let maxOnePhaseConflicts = 3
-
     /// Makes a new round a one-phase round, by promising its ballot on the local replica alone.
     /// Returns false if the round must prepare (rule C14).
     private mutating func promiseLocally(
@@ -145,6 +170,7 @@ package struct Proposer: ~Copyable {
     ) -> Bool {
         let round = queue.round
         defer { queue.hasStalePeer = false }
+        // One phase suits only a small, ordinary write that is likely to be accepted.
         guard copy.isEvaluated, round.result.hasChanged, !round.result.isBelowFence,
             !round.rewrites, round.result.after?.bytes.count ?? 0 <= Self.maxLocalCopySize,
             !queue.hasStalePeer, !queue.needsPromise, round.level == .quorum,
@@ -162,6 +188,7 @@ package struct Proposer: ~Copyable {
                 PaxosPrepareMessage(ballot, for: nil), on: $0, queue.hash, sharing: queue.key,
                 context)
         }
+        // The local replica has a newer ballot, or is recovering.
         guard promised != nil else { return false }
         // In a full cache, the owners rarely agree on the bound up to which a key may be evicted.
         let needsOnlyAbsence =
@@ -171,31 +198,15 @@ package struct Proposer: ~Copyable {
         return true
     }
 
-    /// Fails the commands of a new round that have timed out, or whose `maxBallot` the round's
-    /// ballot could exceed (rule C6).
-    private mutating func dropLateCommands(of round: CommandQueue.Round, _ context: NodeContext) {
-        round.batch.removeAll { queued in
-            let hasTimedOut = queued.deadline <= context.now.instant
-            guard hasTimedOut || queued.maxBallot <= context.clockForClients else { return false }
-            sendReply(
-                queued.requester, .failure(hasTimedOut ? .queueTimeout : .lateCommand), context)
-            count -= 1
-            return true
+    /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
+    package mutating func confirmLocalCopy(
+        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard let copy = takeLocalCopy(of: queue.round) else {
+            invariantFailure(rule: "C1", "the round has the copy that a quorum has confirmed")
         }
-    }
-
-    /// Keeps the replicas from taking the promise of a large round for abandoned. They would
-    /// otherwise preempt every attempt that takes more than a second.
-    private func reportLargeRound(of queue: CommandQueue, _ context: NodeContext) {
-        guard let ballot = queue.round.ballot,
-            queue.round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
-                > CommandQueue.largeRoundSize
-        else { return }
-        let partition = queue.hash.partition
-        let id = CommitRecord.ID(round: ballot, in: partition)
-        for owner in context.topology?.owners(of: partition) ?? [] where owner != context.id {
-            _ = context.send(TransactionProgressMessage(id), 0, to: owner)
-        }
+        continueRound(
+            of: queue, reading: copy.outcome, isEvaluated: copy.isEvaluated, context, replica)
     }
 
     /// Handles the outcome of phase 1. If `rewrites`, the value is safe only under the ballot.
@@ -212,22 +223,12 @@ package struct Proposer: ~Copyable {
         if case .failed(let quorumFailure) = outcome {
             return abortRound(of: queue, context.failure(for: quorumFailure), context, replica)
         }
+        // The quorum has confirmed the local copy, so its evaluation stands.
         if !round.rewrites, let copy, copy.matches(outcome) {
             return continueRound(
                 of: queue, reading: copy.outcome, isEvaluated: copy.isEvaluated, context, replica)
         }
         continueRound(of: queue, reading: outcome, context, replica)
-    }
-
-    /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
-    package mutating func confirmLocalCopy(
-        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard let copy = takeLocalCopy(of: queue.round) else {
-            invariantFailure(rule: "C1", "the round has the copy that a quorum has confirmed")
-        }
-        continueRound(
-            of: queue, reading: copy.outcome, isEvaluated: copy.isEvaluated, context, replica)
     }
 
     /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
@@ -242,17 +243,21 @@ package struct Proposer: ~Copyable {
         let round = queue.round
         if !isEvaluated { evaluate(queue, outcome, context, replica) }
         let result = exchange(&round.result, with: CommandQueue.Evaluation())
+        // The commands need chunks that are not loaded yet, and then run again.
         guard result.missingChunks.isEmpty else {
             return loadChunks(result.missingChunks, for: queue, outcome, context, replica)
         }
+        // Evaluation has stopped early, and the remaining commands get the next round.
         if round.replies.count < round.batch.count {
             queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
             round.batch.removeSubrange(round.replies.count...)
         }
+        // Nothing has to be written, so the read is the whole round.
         guard result.hasChanged || round.isEvicted || round.rewrites || result.isBelowFence else {
             return finishUnchangedRound(
                 of: queue, at: result.version, hasValue: result.before != nil, context, replica)
         }
+        // The round was expected only to read, and so has no promise under which to write.
         guard let ballot = round.ballot else {
             queue.needsPromise = true
             return requeueRound(of: queue, context)
@@ -260,29 +265,46 @@ package struct Proposer: ~Copyable {
         if !result.hasChanged, result.after != nil {
             context.emit(.rewritten(version: ballot, original: result.version))
         }
-        write(result, of: queue, under: ballot, context, replica)
+        writeResult(result, of: queue, under: ballot, context, replica)
     }
 
-    /// Replies to the commands of a round that writes nothing.
-    private mutating func finishUnchangedRound(
-        of queue: CommandQueue, at version: GrepvineVersion, hasValue: Bool, _ context: NodeContext,
-        _ replica: LocalReplica
+    /// Writes the round's result. The new chunks of a chunked collection are written before its
+    /// main record.
+    private mutating func writeResult(
+        _ result: CommandQueue.Evaluation, of queue: CommandQueue, under ballot: GrepvineVersion,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let round = queue.round
+        let key = queue.key
         invariant(
-            !round.rewrites && version >= round.fenceLimit, rule: "C2",
-            "a round rewrites a key that is provisional or below a fence")
-        costlyInvariant(
-            hasValue || !version.mayBePlaceholder || round.batch.count > 1
-                || round.batch[0].command.mutation != nil
-                || !round.batch[0].command.isDelete(replying: round.replies[0]),
-            rule: "C7", "a delete replaces the tombstone \(version), which may be a placeholder")
-        replica.releaseEverywhere(round.ballot, on: queue.key, context)
-        finishRound(of: queue, .atomic(.ok, version), context)
+            !ballot.isComputeBallot
+                || round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite },
+            rule: "F6", "no other command writes under a ballot of get-or-compute")
+        let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
+        let size = context.limits.chunkSize
+        invariant(
+            result.after?.isWitness != true || result.after == result.before, rule: "E6",
+            "a round writes a witness only to rewrite it unchanged")
+        let split = result.after.flatMap { ChunkedWrite($0, of: key, under: ballot, size: size) }
+        let root = Record(key, split?.value ?? result.after, ballot)
+        round.droppedChunks = root.chunksDropped(from: result.before)
+        let chunks = (split?.chunks ?? []).map {
+            (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))
+        }
+        if split != nil, let failure = Record.sizeFailure(of: [root] + chunks.map(\.chunk)) {
+            return abortRound(of: queue, failure, context, replica)
+        }
+        guard !chunks.isEmpty else {
+            return beginAccept(root, admission, of: queue, context, replica)
+        }
+        let writes = RoundChunkWrites(chunks, root: root, admission)
+        round.stage = .storingChunks(writes)
+        var space = context.limits.maxPeerOutputBytes / Self.chunkWindowDivisor
+        while space >= 0, let size = writes.sendNext(context) { space -= size }
     }
 
     /// Starts phase 2.
-    private func accept(
+    private func beginAccept(
         _ record: Record, _ admission: WriteAdmission, of queue: CommandQueue,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -307,18 +329,6 @@ package struct Proposer: ~Copyable {
                 || context.configuration.plantedBugs.contains(.forgottenPromises))
     }
 
-    /// Fences the key of a round whose accept is blocked, after which it is chosen or has lost. The
-    /// fence must not wait for that round, nor for another node, which may be the silent one.
-    package mutating func fenceBlockedRound(
-        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        invariant(queue.round.isAccepting, rule: "C2", "only a round in phase 2 is blocked")
-        queues.detach(queue)
-        let fence = QueuedCommand(
-            .fence(below: queue.round.ballot), for: .none, until: context.operationDeadline)
-        propose(fence, on: queue.key, context, replica)
-    }
-
     /// Replies to the commands of a round whose write a quorum has accepted.
     package mutating func finishAcceptedRound(
         of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
@@ -331,40 +341,22 @@ package struct Proposer: ~Copyable {
         finishRound(of: queue, .atomic(.ok, ballot), context)
     }
 
-    /// Handles the outcome of phase 2.
-    package mutating func handleWrite(
-        _ outcome: WriteCoordinator.Outcome, of queue: CommandQueue, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) {
-        invariant(queue.round.isAccepting, rule: "C2", "only a round in phase 2 has written")
-        guard let failure = outcome.failure(context) else {
-            return finishAcceptedRound(of: queue, context, replica)
-        }
-        guard !failure.isDefinite else { return abortRound(of: queue, failure, context, replica) }
-        finishRound(of: queue, .failure(failure), context)
-    }
-
-    /// Ends a round that has had no effect and never will. After a conflict it is tried again.
-    private mutating func abortRound(
-        of queue: CommandQueue, _ failure: GrepvineError, _ context: NodeContext,
+    /// Replies to the commands of a round that writes nothing.
+    private mutating func finishUnchangedRound(
+        of queue: CommandQueue, at version: GrepvineVersion, hasValue: Bool, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         let round = queue.round
         invariant(
-            failure.isDefinite || !round.isAccepting, rule: "C5",
-            "a round that may have been applied is neither released nor repeated")
-        let willRetry = failure.code == .conflict
-        replica.deleteChunks(round.addedChunks, of: queue.key, context)
-        if willRetry, round.base != nil, let ballot = round.ballot {
-            replica.release(PromiseReleaseMessage(ballot: ballot, key: queue.key), context)
-            context.metrics.onePhaseConflicts += 1
-            conflicts.record(queue.hash, context)
-            queue.needsPromise = true
-            return requeueRound(of: queue, context)
-        }
-        replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, context)
-        guard !willRetry else { return backOff(queue, context) }
-        finishRound(of: queue, .failure(failure), context)
+            !round.rewrites && version >= round.fenceLimit, rule: "C2",
+            "a round rewrites a key that is provisional or below a fence")
+        costlyInvariant(
+            hasValue || !version.mayBePlaceholder || round.batch.count > 1
+                || round.batch[0].command.mutation != nil
+                || !round.batch[0].command.isDelete(replying: round.replies[0]),
+            rule: "C7", "a delete replaces the tombstone \(version), which may be a placeholder")
+        replica.releaseEverywhere(round.ballot, on: queue.key, context)
+        finishRound(of: queue, .atomic(.ok, version), context)
     }
 
     /// Finishes the round and sends each command its own reply, or the shared failure if the round
@@ -373,6 +365,7 @@ package struct Proposer: ~Copyable {
         of queue: CommandQueue, _ response: Response, _ context: NodeContext
     ) {
         let round = queue.round
+        // The failure may be due to one command, so the commands run again in smaller rounds.
         if queue.shouldSplitRound(after: response) { return requeueRound(of: queue, context) }
         if case .atomic = response {
             invariant(round.replies.count == round.batch.count, rule: "C1", "each command ran once")
@@ -383,7 +376,7 @@ package struct Proposer: ~Copyable {
         for index in round.batch.indices {
             if case .atomic(_, let version) = response {
                 let version = round.version(ofCommand: index, below: version)
-                finish(
+                finishCommand(
                     round.batch[index], on: queue.key, .atomic(round.replies[index], version),
                     context)
             } else {
@@ -398,61 +391,6 @@ package struct Proposer: ~Copyable {
         queue.chunkBytesLoaded = 0
         queues.advance(queue)
     }
-
-    /// Abandons the round and returns its commands to the front of the queue.
-    private mutating func requeueRound(
-        of queue: CommandQueue, isBackingOff: Bool = false, _ context: NodeContext
-    ) {
-        queue.chunkBytesLoaded += queue.round.loadedChunks.values.reduce(0) { $0 + $1.count }
-        guard !passToProposer(queue, context) else { return }
-        queue.waiting.insert(contentsOf: queue.round.batch, at: 0)
-        queue.endRound()
-        if isBackingOff { queue.state = .backingOff } else { queues.markReady(queue) }
-    }
-
-    /// Gives up a round that needs phase 1, because a prepare here would preempt the key's
-    /// proposer. Returns false if the round must run again in this queue.
-    private mutating func passToProposer(_ queue: CommandQueue, _ context: NodeContext) -> Bool {
-        let round = queue.round
-        guard queue.isDetached || round.batch.allSatisfy(\.mayRunOnAnyOwner) else { return false }
-        for var queued in round.batch {
-            if queued.mayRunOnAnyOwner {
-                queued.needsProposer = true
-                context.emit(.execute(queued, queue.key))
-                count -= 1
-            } else {
-                queues.append(queued, toKeyOf: queue)
-            }
-        }
-        queue.endRound()
-        queue.needsPromise = false
-        queue.chunkBytesLoaded = 0
-        queues.advance(queue)
-        return true
-    }
-
-    /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
-    private mutating func backOff(_ queue: CommandQueue, _ context: NodeContext) {
-        context.metrics.atomicCommandRetries += 1
-        guard !passToProposer(queue, context) else { return }
-        queue.needsPromise = true
-        queue.conflicts += 1
-        requeueRound(of: queue, isBackingOff: true, context)
-        let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
-        let maxDelay = backoff.delay(doublings: queue.conflicts).wholeMilliseconds
-        let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
-        context.schedule(.atomicCommandRetry(queue.key), after: .milliseconds(1 + delay))
-    }
-
-    package mutating func endBackoff(_ key: GrepvineKey) {
-        guard let queue = queues[key], queue.state == .backingOff else { return }
-        queue.state = .idle
-        queues.markReady(queue)
-    }
-
-    private static let tooManyCommands = GrepvineError.notApplied(
-        .overloaded,
-        "too many atomic commands are pending on this node; retry later; nothing was written")
 
     // MARK: Evaluation
 
@@ -509,13 +447,12 @@ package struct Proposer: ~Copyable {
         round.ballot = context.clock.nextBallot(at: context.now.wall, isCompute: isCompute)
     }
 
-    /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
-    private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
-
     private func mayKeepLocalCopy(
         for queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        guard localCopyBytes < context.limits.maxPendingBytes / 8 else { return false }
+        guard localCopyBytes < context.limits.maxPendingBytes / Self.localCopyDivisor else {
+            return false
+        }
         return !replica.store.hasLargeRecords
             || queue.key.bytes.withUnsafeBytes {
                 replica.store.find($0, queue.hash)?.valueLength ?? 0 <= Self.maxLocalCopySize
@@ -647,6 +584,136 @@ package struct Proposer: ~Copyable {
             || zip(batch, round.replies).contains { $0.command.overwrites(replying: $1) }
     }
 
+    // MARK: Conflicts and failures
+
+    /// Handles the outcome of phase 2.
+    package mutating func handleWrite(
+        _ outcome: WriteCoordinator.Outcome, of queue: CommandQueue, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        invariant(queue.round.isAccepting, rule: "C2", "only a round in phase 2 has written")
+        guard let failure = outcome.failure(context) else {
+            return finishAcceptedRound(of: queue, context, replica)
+        }
+        // A write that certainly had no effect can be repeated, unlike any other (rule C5).
+        guard !failure.isDefinite else { return abortRound(of: queue, failure, context, replica) }
+        finishRound(of: queue, .failure(failure), context)
+    }
+
+    /// Ends a round that has had no effect and never will. After a conflict it is tried again.
+    private mutating func abortRound(
+        of queue: CommandQueue, _ failure: GrepvineError, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        let round = queue.round
+        invariant(
+            failure.isDefinite || !round.isAccepting, rule: "C5",
+            "a round that may have been applied is neither released nor repeated")
+        let willRetry = failure.code == .conflict
+        replica.deleteChunks(round.addedChunks, of: queue.key, context)
+        // A one-phase round has promised only here, and runs again at once with both phases.
+        if willRetry, round.base != nil, let ballot = round.ballot {
+            replica.release(PromiseReleaseMessage(ballot: ballot, key: queue.key), context)
+            context.metrics.onePhaseConflicts += 1
+            conflicts.record(queue.hash, context)
+            queue.needsPromise = true
+            return requeueRound(of: queue, context)
+        }
+        replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, context)
+        guard !willRetry else { return backOff(queue, context) }
+        finishRound(of: queue, .failure(failure), context)
+    }
+
+    /// Retries a preempted round after a randomised exponential backoff.
+    private mutating func backOff(_ queue: CommandQueue, _ context: NodeContext) {
+        context.metrics.atomicCommandRetries += 1
+        guard !passToProposer(queue, context) else { return }
+        queue.needsPromise = true
+        queue.conflicts += 1
+        requeueRound(of: queue, isBackingOff: true, context)
+        let maxDelay = Self.backoff.delay(doublings: queue.conflicts).wholeMilliseconds
+        let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
+        context.schedule(.atomicCommandRetry(queue.key), after: .milliseconds(1 + delay))
+    }
+
+    package mutating func endBackoff(_ key: GrepvineKey) {
+        // The queue has gone, or has been started in another way.
+        guard let queue = queues[key], queue.state == .backingOff else { return }
+        queue.state = .idle
+        queues.markReady(queue)
+    }
+
+    /// Abandons the round and returns its commands to the front of the queue.
+    private mutating func requeueRound(
+        of queue: CommandQueue, isBackingOff: Bool = false, _ context: NodeContext
+    ) {
+        queue.chunkBytesLoaded += queue.round.loadedChunks.values.reduce(0) { $0 + $1.count }
+        guard !passToProposer(queue, context) else { return }
+        queue.waiting.insert(contentsOf: queue.round.batch, at: 0)
+        queue.endRound()
+        if isBackingOff { queue.state = .backingOff } else { queues.markReady(queue) }
+    }
+
+    /// Gives up a round that needs phase 1, because a prepare here would preempt the key's
+    /// proposer. Returns false if the round must run again in this queue.
+    private mutating func passToProposer(_ queue: CommandQueue, _ context: NodeContext) -> Bool {
+        let round = queue.round
+        guard queue.isDetached || round.batch.allSatisfy(\.mayRunOnAnyOwner) else { return false }
+        for var queued in round.batch {
+            if queued.mayRunOnAnyOwner {
+                queued.needsProposer = true
+                context.emit(.execute(queued, queue.key))
+                count -= 1
+            } else {
+                queues.append(queued, toKeyOf: queue)
+            }
+        }
+        queue.endRound()
+        queue.needsPromise = false
+        queue.chunkBytesLoaded = 0
+        queues.advance(queue)
+        return true
+    }
+
+    /// Fences the key of a round whose accept is blocked, after which it is chosen or has lost. The
+    /// fence must not wait for that round, nor for another node, which may be the silent one.
+    package mutating func fenceBlockedRound(
+        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        invariant(queue.round.isAccepting, rule: "C2", "only a round in phase 2 is blocked")
+        queues.detach(queue)
+        let fence = QueuedCommand(
+            .fence(below: queue.round.ballot), for: .none, until: context.operationDeadline)
+        propose(fence, on: queue.key, context, replica)
+    }
+
+    /// Fails the commands of a new round that have timed out, or whose `maxBallot` the round's
+    /// ballot could exceed (rule C6).
+    private mutating func dropLateCommands(of round: CommandQueue.Round, _ context: NodeContext) {
+        round.batch.removeAll { queued in
+            let hasTimedOut = queued.deadline <= context.now.instant
+            guard hasTimedOut || queued.maxBallot <= context.clockForClients else { return false }
+            sendReply(
+                queued.requester, .failure(hasTimedOut ? .queueTimeout : .lateCommand), context)
+            count -= 1
+            return true
+        }
+    }
+
+    /// Keeps the replicas from taking the promise of a large round for abandoned. They would
+    /// otherwise preempt every attempt that takes more than a second.
+    private func reportLargeRound(of queue: CommandQueue, _ context: NodeContext) {
+        guard let ballot = queue.round.ballot,
+            queue.round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
+                > CommandQueue.largeRoundSize
+        else { return }
+        let partition = queue.hash.partition
+        let id = CommitRecord.ID(round: ballot, in: partition)
+        for owner in context.topology?.owners(of: partition) ?? [] where owner != context.id {
+            _ = context.send(TransactionProgressMessage(id), 0, to: owner)
+        }
+    }
+
     // MARK: Chunks
 
     /// Loads the chunks of a large collection that a command needs, locally or with quorum reads,
@@ -701,6 +768,7 @@ package struct Proposer: ~Copyable {
                 queue.versionWithMissingChunks = nil
             }
         }
+        // Other chunks are still being read.
         guard reads.names.isEmpty else { return }
         guard reads.isIncomplete, !round.isEvicted else {
             return continueRound(of: queue, reading: reads.root, context, replica)
@@ -713,40 +781,6 @@ package struct Proposer: ~Copyable {
             return requeueRound(of: queue, context)
         }
         finishRound(of: queue, .failure(.chunkLost(of: collection)), context)
-    }
-
-    /// Writes the round's result. The new chunks of a chunked collection are written before its
-    /// main record.
-    private mutating func write(
-        _ result: CommandQueue.Evaluation, of queue: CommandQueue, under ballot: GrepvineVersion,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let round = queue.round
-        let key = queue.key
-        invariant(
-            !ballot.isComputeBallot
-                || round.batch.allSatisfy { $0.command.isCompute || !$0.command.mayWrite },
-            rule: "F6", "no other command writes under a ballot of get-or-compute")
-        let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
-        let size = context.limits.chunkSize
-        invariant(
-            result.after?.isWitness != true || result.after == result.before, rule: "E6",
-            "a round writes a witness only to rewrite it unchanged")
-        let split = result.after.flatMap { ChunkedWrite($0, of: key, under: ballot, size: size) }
-        let root = Record(key, split?.value ?? result.after, ballot)
-        round.droppedChunks = root.chunksDropped(from: result.before)
-        let chunks = (split?.chunks ?? []).map {
-            (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))
-        }
-        if split != nil, let failure = Record.sizeFailure(of: [root] + chunks.map(\.chunk)) {
-            return abortRound(of: queue, failure, context, replica)
-        }
-        guard !chunks.isEmpty else { return accept(root, admission, of: queue, context, replica) }
-        let writes = RoundChunkWrites(chunks, root: root, admission)
-        round.stage = .storingChunks(writes)
-        // Chunks that do not fit into a peer's output buffer would be dropped.
-        var space = context.limits.maxPeerOutputBytes / 4
-        while space >= 0, let size = writes.sendNext(context) { space -= size }
     }
 
     package mutating func handleChunkWrite(
@@ -764,16 +798,17 @@ package struct Proposer: ~Copyable {
             writes.unsent = []
         }
         writes.outstanding -= 1
+        // The root is written only after all of its chunks.
         guard writes.sendNext(context) == nil, writes.outstanding == 0 else { return }
         if let failure = writes.failure { return abortRound(of: queue, failure, context, replica) }
         guard queue.round.base == nil || mayAcceptInOnePhase(queue, context, replica) else {
             let conflict = GrepvineError.notApplied(.conflict, "the round has lost its promise")
             return abortRound(of: queue, conflict, context, replica)
         }
-        accept(writes.root, writes.admission, of: queue, context, replica)
+        beginAccept(writes.root, writes.admission, of: queue, context, replica)
     }
 
-    // MARK: Forwarded commands and replies
+    // MARK: Forwarded commands
 
     /// Queues the commands that another node has forwarded, even if this node would itself choose
     /// another proposer. Returns false if the body is malformed.
@@ -781,6 +816,7 @@ package struct Proposer: ~Copyable {
         _ body: RawSpan, from peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard body.byteCount >= 8 else { return false }
+        // A duplicated frame would execute its commands twice.
         guard isNew(frame: body.word(at: 0), from: peer, context) else { return true }
         var rest = body
         while !rest.isEmpty {
@@ -814,6 +850,7 @@ package struct Proposer: ~Copyable {
         // A process that resumes after a pause has only the sender's time, which is accurate to the
         // clock skew, to tell that buffered commands are old.
         let age = max(0, context.now.wall.milliseconds - item.sentAt.wall.milliseconds)
+        // The sender has given up, and expects no reply.
         guard item.timeout > age else { return }
         let end = Instant(
             nanoseconds: context.now.instant.nanoseconds + (Int64(item.timeout) - age) * 1_000_000)
@@ -838,8 +875,10 @@ package struct Proposer: ~Copyable {
         propose(queued, on: item.key, context, replica)
     }
 
+    // MARK: Replies
+
     /// Replies to a command, unless it must wait on this node for the holder of its value.
-    mutating func finish(
+    mutating func finishCommand(
         _ queued: borrowing QueuedCommand, on key: GrepvineKey, _ response: Response,
         _ context: NodeContext
     ) {
@@ -860,8 +899,8 @@ package struct Proposer: ~Copyable {
     ) {
         switch requester {
         case .client(let request): context.reply(response, to: request)
-        case .clients(let requests): reply(response, toEachOf: requests, context)
-        case .peer(let id): reply(response, to: id.requestID, of: id.node, context)
+        case .clients(let requests): sendPipelineReplies(response, to: requests, context)
+        case .peer(let id): sendForwardReply(response, to: id.requestID, of: id.node, context)
         case .write(let client): client.finish(with: response, context)
         case .systemRecord(let request, let id):
             context.reply(request.response(from: response, context), to: id)
@@ -879,8 +918,8 @@ package struct Proposer: ~Copyable {
 
     /// Distributes the replies of a pipelined batch to its requests. If the batch failed, every
     /// request receives the failure.
-    private mutating func reply(
-        _ response: Response, toEachOf requests: [RequestID], _ context: NodeContext
+    private mutating func sendPipelineReplies(
+        _ response: Response, to requests: [RequestID], _ context: NodeContext
     ) {
         guard case .atomic(.array(let replies), let version) = response,
             replies.count == requests.count
@@ -894,20 +933,21 @@ package struct Proposer: ~Copyable {
     }
 
     /// Sends the response to a command that `node` has forwarded.
-    private mutating func reply(
+    private mutating func sendForwardReply(
         _ response: Response, to requestID: UInt64, of node: NodeID, _ context: NodeContext
     ) {
         guard let span = context.spans.served(CallID(.forward, requestID), for: node) else {
-            return send(response, to: requestID, of: node, context)
+            return queueForwardReply(response, to: requestID, of: node, context)
         }
         // The reply must be the first in its frame, even if the span is the current one.
         let outer = context.switchSpan(to: span)
-        send(response, to: requestID, of: node, context)
+        queueForwardReply(response, to: requestID, of: node, context)
         _ = context.switchSpan(to: outer)
         if case .failure(let failure) = response { span.end(failure.code) } else { span.end() }
     }
 
-    private mutating func send(
+    /// Adds the response to a batch for `node`, or sends it in a frame of its own.
+    private mutating func queueForwardReply(
         _ response: Response, to requestID: UInt64, of node: NodeID, _ context: NodeContext
     ) {
         guard case .atomic(let reply, let version) = response,

@@ -4,7 +4,12 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// The component that coordinates reads. It requests the value from one replica and only versions
-/// from the others, and repairs stale replicas.
+/// from the others, and repairs stale replicas (docs/design/replication.md).
+///
+/// Nearly all reads stay on the *fast path*, which comes first in this file: `beginGet` asks for a
+/// version, `handleVersionBatchReply` receives it, and `completeFastRead` replies with the local
+/// value of that version. On any disagreement, `fallBack` restarts the read on the *general path*,
+/// where a `ReadCoordinator` decides every case.
 package struct ReadPath: ~Copyable {
     private let inPlace = InPlace()
     /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
@@ -29,6 +34,31 @@ package struct ReadPath: ~Copyable {
     private var repairs: [ReadRepairID: [UInt64]] = [:]
     private var hedging: ReadHedging
 
+    /// Maximum size of a value that is sent in a batch, in bytes.
+    static let maxFastPathValueSize = 64 << 10
+    /// The fast path may hold this fraction of the pending operations. The rest is for the general
+    /// path, so that all reads can fall back at once.
+    private static let fastPathOperationsDivisor = 4
+    /// The lower bound of `valueSizeEstimate`. A value of this size costs less to send in a batch
+    /// than a projection of it costs on the general path.
+    private static let minEstimate = 4 << 10
+    /// `valueSizeEstimate` loses this fraction with each smaller value, so that it forgets one large
+    /// value within about a hundred reads.
+    private static let estimateDecayDivisor = 16
+    /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent
+    /// remote reads few enough that replicas can send the replies even if all values have the
+    /// maximum size.
+    private static let minRemoteValueEstimate = 128 << 10
+    /// How far the timestamp of a write that begins now can be behind this node's time: the largest
+    /// offsets of both clocks.
+    static let maxTimestampLag = VersionClock.tolerance * 2
+    /// The size of the ID that precedes each item of a batch.
+    private static let idSize = MemoryLayout<UInt64>.size
+    /// The size of an item in a batch of versions: the ID, a timestamp and an origin.
+    private static let versionItemSize = 3 * MemoryLayout<UInt64>.size
+    /// The size of the length that precedes a key in a batch.
+    private static let keyLengthSize = MemoryLayout<UInt16>.size
+
     /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
     package init(firstID: UInt64, now: Instant) {
         fastPath = FastPathRequestQueue(first: firstID)
@@ -42,8 +72,560 @@ package struct ReadPath: ~Copyable {
         generalPath.releaseSpareCapacity()
     }
 
+    // MARK: A GET on the fast path
+
+    // One replica supplies the value, which is this node if it has it. As many others as the
+    // consistency level requires return only their version.
+
+    /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
+    /// take the general path.
+    ///
+    /// - Parameter command: The command whose reply the client wants, unless that is the value.
+    package mutating func beginGet(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
+        _ id: RequestID,
+        as command: AtomicCommand? = nil, _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        // The general path has the error for a bad key.
+        guard GrepvineKey.isReadable(key) else { return false }
+        let access = command?.stringAccess ?? .value
+        let source = replica.valueSource(key, hash, for: access, context)
+        // Sending the command to the value is cheaper than fetching the value.
+        guard !needsProjection(command, of: hash, from: source, context) else { return false }
+        var id = id
+        id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
+        let level = level ?? context.configuration.readConsistency
+        let end = context.operationDeadline
+        // An earlier command of this connection on the key is in flight, and must end first.
+        guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
+        guard
+            beginOnFastPath(
+                key, hash, level, id, from: source, until: end, usesFastReply: true, context)
+        else {
+            // No other replica was asked, perhaps because none is needed.
+            return Self.replyLocally(key, hash, level, to: id, as: command, context, replica)
+        }
+        attach(command, access)
+        context.replies.order.markBusy(id.keyOrderTicket)
+        context.countRequest(for: key)
+        return true
+    }
+
+    /// Starts a decoded read request on the fast path. Returns false if it must take the general
+    /// path.
+    package mutating func beginDecodedRead(
+        _ key: GrepvineKey, _ level: GrepvineConsistency, _ id: RequestID,
+        as command: AtomicCommand?, mode: ReadMode, until end: Instant, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        // Only the general path can ask a replica for a header alone.
+        guard mode != .header else { return false }
+        return key.bytes.withUnsafeBytes { bytes in
+            let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
+            let access = command?.stringAccess ?? .value
+            let source = replica.valueSource(bytes, hash, for: access, context)
+            guard !needsProjection(command, of: hash, from: source, context),
+                beginOnFastPath(
+                    bytes, hash, level, id, from: source, until: end, usesFastReply: false, context)
+            else { return false }
+            attach(command, access)
+            fastPath[fastPath.indices.upperBound - 1].mode = mode
+            return true
+        }
+    }
+
+    /// Chooses the replicas to query, and queues a request for each. Returns false, without side
+    /// effects, if the read must take the general path.
+    ///
+    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
+    private mutating func beginOnFastPath(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
+        _ request: RequestID, from source: ValueSource, until end: Instant, usesFastReply: Bool,
+        prepare: PaxosPrepareMessage? = nil, _ context: NodeContext
+    ) -> Bool {
+        let owners = context.routes.ownerCount(of: hash.partition)
+        // The fast path has only the usual levels, counts replies in a bit set, and has a bounded
+        // share of the pending reads.
+        guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
+            context.limits.allowsFastPath,
+            fastPath.count < context.limits.maxPendingOperations / Self.fastPathOperationsDivisor
+        else { return false }
+        var holder: Int?
+        if case .holder = source, let peer = context.holderPeer(of: hash.partition),
+            context.peers.acceptsBatches(at: peer)
+        {
+            holder = peer
+        }
+        let isWitness = source.knownLength != nil
+        // This node has only the witness, and the holder cannot be asked in a batch.
+        guard holder != nil || !isWitness else { return false }
+        let isLocalOwner = context.isOwner(of: hash.partition) && !(isWitness && level == .one)
+        let hasLocalValue = isLocalOwner && !isWitness
+        let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
+        // Large remote values gain nothing from batching, and would use memory while buffered.
+        guard requiredReplies > 0,
+            hasLocalValue || source.knownLength ?? valueSizeEstimate <= Self.maxFastPathValueSize
+        else { return false }
+        costlyInvariant(
+            context.quorumRule(of: hash.partition) == .majority, rule: "M2",
+            "a read takes the fast path, although a majority of \(hash.partition) is no quorum")
+        // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
+        var read = PendingFastRead(
+            request: request, hash: hash, level: owners == 1 ? .quorum : level,
+            startedAt: context.now.instant, deadline: end, requiredReplies: requiredReplies,
+            isLocalOwner: isLocalOwner, hasLocalValue: hasLocalValue, usesFastReply: usesFastReply,
+            prepareSize: UInt8(prepare?.batchedSize ?? 0))
+        /// The highest tail latency among the queried replicas, in nanoseconds.
+        var tailLatency: Int64 = 0
+        // Unless the value is local, the holder or the nearest replica sends it.
+        var valueSource: Int?
+        for _ in 0..<requiredReplies {
+            guard
+                let (ownerIndex, peer) = holder.take().map({ (0, $0) })
+                    ?? nextOwner(for: read, context)
+            else { return false }
+            if !hasLocalValue, valueSource == nil { valueSource = ownerIndex }
+            read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
+            tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
+        }
+        if fastPath.oldest == nil { hedging.nextFastPathHedge = .distantFuture }
+        // No other owner could send the value of a witness.
+        if tailLatency < context.retryNanoseconds, !isWitness {
+            read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
+            hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
+        }
+        hedging.budget.recordRequest()
+        let id = fastPath.nextID
+        // Store the key in its wire form, after its length.
+        let size = Self.keyLengthSize + key.count + Int(read.prepareSize)
+        let start = fastPath.append(read, bytes: size)
+        start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
+        UnsafeMutableRawBufferPointer(start: start + Self.keyLengthSize, count: key.count)
+            .copyMemory(from: key)
+        prepare?.write(at: start + Self.keyLengthSize + key.count)
+        let item = UnsafeRawBufferPointer(start: start, count: size)
+        for rotation in 0..<owners {
+            let owner = context.routes.owner(rotation, of: hash.partition)
+            guard read.wasQueried(owner.preference) else { continue }
+            let kind = read.requestKind(forValue: valueSource == owner.preference)
+            context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
+        }
+        return true
+    }
+
+    /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
+    /// table.
+    ///
+    /// Among equally fast replicas it prefers the next one by node ID, whatever the key. The reads
+    /// of one event loop iteration then share frames, and the load stays even.
+    private func nextOwner(
+        for read: PendingFastRead, _ context: NodeContext
+    ) -> (ownerIndex: Int, peer: Int)? {
+        var best: (ownerIndex: Int, peer: Int)?
+        var lowestRank = Int.max
+        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
+            let owner = context.routes.owner(rotation, of: read.hash.partition)
+            let ownerIndex = owner.preference
+            let peer = owner.peer
+            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
+            else { continue }
+            let rank = context.readRank(ofPeer: peer)
+            if rank < lowestRank {
+                best = (ownerIndex, peer)
+                lowestRank = rank
+            }
+        }
+        return best
+    }
+
+    /// Handles a replica's batch of versions. Returns false if the body is malformed.
+    package mutating func handleVersionBatchReply(
+        _ body: RawSpan, from owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        guard body.byteCount % Self.versionItemSize == 0 else { return false }
+        let peer = context.peers.position(of: owner)
+        var complete = spareBatch.take()
+        defer { spareBatch = complete }
+        for offset in stride(from: 0, to: body.byteCount, by: Self.versionItemSize) {
+            let id = body.word(at: offset)
+            guard let index = fastPath.index(of: id) else { continue }
+            if offset == 0 { recordLatency(of: owner, to: index, context) }
+            // The replicas disagree, or the reply is too late.
+            guard
+                recordReply(body.version(at: offset + Self.idSize), of: index, from: peer, context)
+            else {
+                fallBack(index, context, replica)
+                continue
+            }
+            // The level needs more replies.
+            guard fastPath[index].isComplete else { continue }
+            // Only a read that looks up the local record gains from waiting for the prefetch below.
+            guard fastPath[index].isLocalOwner, !fastPath[index].hasLocalVersion else {
+                completeFastRead(index, context, replica)
+                continue
+            }
+            complete.append(id, RecordStore.Prefetch(fastPath[index].hash, for: .value))
+        }
+        for index in complete.indices {
+            let id = complete.item(index, in: replica.store).id
+            if let index = fastPath.index(of: id) { completeFastRead(index, context, replica) }
+        }
+        return true
+    }
+
+    /// Handles a replica's batch of records. Returns false if the body is malformed.
+    package mutating func handleReadBatchReply(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        let peer = context.peers.position(of: owner)
+        var offset = 0
+        while offset + Self.idSize < body.count {
+            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + Self.idSize)...])
+            guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
+            let id = body.word(at: offset)
+            let isFirst = offset == 0
+            offset += Self.idSize + record.size
+            guard let index = fastPath.index(of: id) else { continue }
+            if isFirst { recordLatency(of: owner, to: index, context) }
+            recordValueSize(of: record.valueLength)
+            // The replica has sent another record than a live value of the agreed version.
+            guard !record.isTombstone, record.hasKey(key(of: index)),
+                recordReply(record.version, of: index, from: peer, context)
+            else {
+                fallBack(index, context, replica)
+                continue
+            }
+            if fastPath[index].isComplete {
+                completeFastRead(index, with: record, context, replica)
+            } else {
+                _ = takeBufferedRecord(of: index)
+                fastPath[index].record = bufferedRecords.insert(Array(record.encoded))
+            }
+        }
+        return offset == body.count
+    }
+
+    /// Records the version that a replica returned. Returns false if the read must restart on the
+    /// general path.
+    ///
+    /// - Parameter peer: The replica's index in the peer table.
+    private mutating func recordReply(
+        _ version: GrepvineVersion, of index: Int, from peer: Int?, _ context: NodeContext
+    ) -> Bool {
+        // Do not trust a reply after the deadline: this node may have been paused, and the replica
+        // may have lost its data since.
+        guard context.now.instant < fastPath[index].deadline,
+            context.clock.observe(version.clock, at: context.now.wall),
+            let peer,
+            let ownerIndex = context.routes.preference(
+                ofPeer: peer, in: fastPath[index].hash.partition)
+        else { return false }
+        return fastPath[index].recordReply(version, from: ownerIndex)
+    }
+
+    /// Replies to the client with the value on which the replicas agree. Falls back to the general
+    /// path if the local replica disagrees.
+    ///
+    /// - Parameter found: The record that another replica has sent; by default the buffered one.
+    private mutating func completeFastRead(
+        _ index: Int, with found: RecordView? = nil, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        if let buffered = takeBufferedRecord(of: index), found == nil {
+            // The record was validated when it arrived.
+            return buffered.withUnsafeBytes {
+                let record = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
+                completeFastRead(index, with: record, context, replica)
+            }
+        }
+        let read = fastPath[index]
+        read.assertQuorum(of: context.routes.ownerCount(of: read.hash.partition))
+        guard read.quorumRead == nil else {
+            return completeFastQuorumRead(index, context, replica)
+        }
+        var found = found
+        if read.isLocalOwner {
+            let key = key(of: index)
+            let record = replica.load(key, read.hash, for: read.access, context)
+            let reply = replica.fastReadReply(key, record, read.hash.partition, context)
+            // The local replica is recovering or has another version, a transaction has locked the
+            // key, or nobody has sent the value of a witness.
+            guard let reply, read.agrees(with: reply.version),
+                !replica.promises.isLocked(read.hash),
+                reply.state != .witness || found != nil || read.access == .header
+            else {
+                return fallBack(index, context, replica)
+            }
+            switch reply.state {
+            case .value: found = record
+            case .witness: found = found ?? record
+            default: found = nil
+            }
+        }
+        costlyInvariant(
+            found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
+            "a read returns a value whose version the other owners have not confirmed")
+        let command = read.command.map { commands.take($0) }
+        if found != nil, context.countsReads(of: read.request.session), command?.touchesKey != false
+        {
+            replica.countRead(of: key(of: index), read.hash, context)
+        }
+        fastPath.finish(at: index)
+        if found == nil {
+            replica.countMiss(read.hash, context)
+        } else {
+            context.metrics.reads.hits += 1
+        }
+        Self.replyWithRecord(
+            found, mayBeStale: !read.isLocalOwner && read.level == .one, to: read.request,
+            as: command, usesFastReply: read.usesFastReply, context, replica)
+    }
+
+    /// Replies to a client with a record, or with what its command makes of the record.
+    @inline(__always)
+    private static func replyWithRecord(
+        _ found: RecordView?, mayBeStale: Bool, to id: RequestID, as command: AtomicCommand?,
+        usesFastReply: Bool, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        if let command, let reply = found?.reply(to: command, context) {
+            context.reply(.atomic(reply, .zero), to: id)
+        } else if usesFastReply, let found, !found.contentType.isChunked,
+            found.valueLength <= maxFastPathValueSize
+        {
+            context.replies.add(found, of: replica.store, to: id)
+        } else if usesFastReply, found == nil {
+            context.replies.add(fastPath: .absent, to: id)
+        } else {
+            context.reply(.entry(found.map { StoredEntry($0, mayBeStale: mayBeStale) }), to: id)
+        }
+    }
+
+    /// Replies to a Redis read for which the local replica is enough. Returns false if it is not.
+    private static func replyLocally(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
+        to id: RequestID, as command: AtomicCommand?, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        guard context.limits.allowsFastPath else { return false }
+        var found: RecordView?
+        switch replica.readLocally(
+            key, hash.partition, hash, level: level, access: command?.stringAccess ?? .value,
+            isCounted: context.countsReads(of: id.session) && command?.touchesKey != false, context)
+        {
+        case .needsCoordinator: return false
+        case .absent: break
+        case .value(let record): found = record
+        }
+        // The reply releases the key, unless the read goes on to fetch chunks.
+        context.replies.order.markBusy(id.keyOrderTicket)
+        let isStale = !context.isUnreplicated(hash.partition)
+        replyWithRecord(
+            found, mayBeStale: isStale, to: id, as: command, usesFastReply: true, context,
+            replica)
+        return true
+    }
+
+    /// Whether another node should evaluate a command, which only the general path can ask for.
+    /// While remote values are small, batching saves more than a projection.
+    @inline(__always)
+    private func needsProjection(
+        _ command: AtomicCommand?, of hash: KeyHash, from source: ValueSource,
+        _ context: NodeContext
+    ) -> Bool {
+        guard let command else { return false }
+        let remoteSize =
+            source.knownLength ?? (context.isOwner(of: hash.partition) ? 0 : valueSizeEstimate)
+        return remoteSize > Self.minEstimate && Projection(command) != nil
+    }
+
+    /// Gives the read that has just begun the command whose reply its client wants.
+    @inline(__always)
+    private mutating func attach(_ command: AtomicCommand?, _ access: StringAccess) {
+        guard let command else { return }
+        let index = fastPath.indices.upperBound - 1
+        fastPath[index].command = commands.insert(command)
+        fastPath[index].access = access
+    }
+
+    private func key(of index: Int) -> UnsafeRawBufferPointer {
+        let start = fastPath.start(of: index)
+        let count = UInt16(littleEndian: start.loadUnaligned(as: UInt16.self))
+        return UnsafeRawBufferPointer(start: start + Self.keyLengthSize, count: Int(count))
+    }
+
+    private func recordLatency(of owner: NodeID, to index: Int, _ context: NodeContext) {
+        context.recordReply(from: owner, after: context.now.instant - fastPath[index].startedAt)
+    }
+
+    private mutating func takeBufferedRecord(of index: Int) -> [UInt8]? {
+        fastPath[index].record.take().map { bufferedRecords.take($0) }
+    }
+
+    // MARK: The reads of Paxos rounds, transactions and WATCH
+
+    // The first two share the fast path with GET, and restart on the general path under the same
+    // ballot.
+
+    /// Starts a read for a Paxos round or a transaction, which is phase 1 if it has a ballot.
+    package mutating func beginQuorumRead(
+        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let hasBegun = request.key.bytes.withUnsafeBytes { key in
+            beginFastQuorumRead(request, key, context, replica)
+        }
+        if !hasBegun { beginGeneralQuorumRead(request, context, replica) }
+    }
+
+    /// Returns false, without side effects, if the read must take the general path.
+    private mutating func beginFastQuorumRead(
+        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        let hash =
+            request.localCopy?.queue.hash
+            ?? replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+        let prepare = request.ballot.map(request.purpose.prepare(under:))
+        // A batch cannot carry a minimum version, or wait for another promise. A retry is likely to
+        // meet one.
+        guard request.atLeast == .zero, !request.isRetry,
+            mayBatch(request, key, hash, context, replica),
+            prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
+            beginOnFastPath(
+                key, hash, .quorum, .none, from: .nearest, until: request.deadline,
+                usesFastReply: false, prepare: prepare, context)
+        else { return false }
+        let index = fastPath.indices.upperBound - 1
+        fastPath[index].quorumRead = quorumReads.insert(request)
+        fastPath[index].hasLocalVersion = request.localCopy != nil
+        if let prepare,
+            replica.promise(prepare, on: key, hash, sharing: request.key, context) == nil
+        {
+            fallBack(index, context, replica)
+        }
+        return true
+    }
+
+    private func mayBatch(
+        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) -> Bool {
+        switch request.purpose {
+        case .atomic: request.localCopy != nil
+        // The general path limits the memory that large values take, and reports stable points.
+        case .transaction(_, _, removalBound: nil):
+            context.isOwner(of: hash.partition) && replica.store.witness(of: key, hash) == nil
+                && (!replica.store.hasLargeRecords
+                    || replica.store.find(key, hash)?.valueLength ?? 0
+                        <= (request.projection == nil
+                            ? Self.maxFastPathValueSize : Projection.maxPlainSize))
+        default: false
+        }
+    }
+
+    /// Reports a read for which enough other replicas have returned the same version. Falls back to
+    /// the general path if the local replica disagrees.
+    private mutating func completeFastQuorumRead(
+        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let read = fastPath[index]
+        fastPath.finish(at: index)
+        guard let request = read.quorumRead.map({ quorumReads.take($0) }),
+            let version = read.version
+        else { invariantFailure("a complete quorum read lacks its request or version") }
+        if let (localVersion, queue) = request.localCopy {
+            // The round has evaluated its commands on a copy that the quorum does not confirm.
+            guard localVersion == version else {
+                return beginGeneralQuorumRead(request, context, replica)
+            }
+            return context.emit(.localCopyConfirmed(queue))
+        }
+        // The key has been locked or changed here since the read began.
+        guard request.ballot != nil || !replica.promises.isLocked(read.hash),
+            let local = replica.localCopy(of: request.key, read.hash, context),
+            local.storedVersion == version
+        else { return beginGeneralQuorumRead(request, context, replica) }
+        context.emit(.readFinished(request.key, request.purpose, local))
+    }
+
+    private mutating func beginGeneralQuorumRead(
+        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let level = request.purpose.level
+        beginOnGeneralPath(
+            request.key, level: level, atLeast: request.atLeast, ballot: request.ballot,
+            projection: level == .localQuorum
+                ? .reply(AtomicCommand("exists")) : request.projection,
+            purpose: request.purpose, deadline: request.deadline, context, replica)
+    }
+
+    /// Reads a key at QUORUM for WATCH, and replies with the version that `Transaction.watched`
+    /// expects (rule C9, docs/design/deletion.md).
+    package mutating func watch(
+        _ key: GrepvineKey, _ id: RequestID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
+        beginOnGeneralPath(
+            key, level: .quorum, projection: .header, purpose: .watch(id, earlier: earlier),
+            deadline: context.operationDeadline, context, replica)
+    }
+
+    // MARK: From the fast path to the general path
+
+    /// Restarts a fast-path read on the general path.
+    mutating func fallBack(_ index: Int, _ context: NodeContext, _ replica: LocalReplica) {
+        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
+        defer { context.enter(outer) }
+        _ = takeBufferedRecord(of: index)
+        if let request = fastPath[index].quorumRead.map({ quorumReads.take($0) }) {
+            fastPath.finish(at: index)
+            return beginGeneralQuorumRead(request, context, replica)
+        }
+        let request = fastPath[index].request
+        let deadline = fastPath[index].deadline
+        let level = fastPath[index].level
+        let key = GrepvineKey(Array(key(of: index)))
+        let command = fastPath[index].command.map { commands.take($0) }
+        let client = ClientRead([.init(request, as: command)], mode: fastPath[index].mode)
+        fastPath.finish(at: index)
+        beginOnGeneralPath(
+            key, level: level, projection: client.projection, purpose: .get(client),
+            deadline: deadline, context, replica)
+    }
+
+    /// Moves reads that have waited for the retry interval to the general path, which retries each
+    /// of them individually, and hedges the slow ones.
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        let cutoff = context.now.instant - context.timeouts.retry
+        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
+            recordTimeout(of: fastPath[oldest], context)
+            fallBack(oldest, context, replica)
+        }
+        hedgeSlowReads(context, replica)
+    }
+
+    /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
+    package mutating func nextWake(_ context: NodeContext) -> Instant {
+        let hedge = hedging.timers.nextDeadline ?? .distantFuture
+        guard let oldest = fastPath.oldest else { return hedge }
+        let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
+        return min(min(hedge, hedging.nextFastPathHedge), Instant(nanoseconds: timeout))
+    }
+
+    /// Records a timeout for each queried replica that has not replied.
+    mutating func recordTimeout(of read: PendingFastRead, _ context: NodeContext) {
+        let owners = context.topology?.owners(of: read.hash.partition) ?? []
+        for (ownerIndex, owner) in owners.enumerated() where read.awaitsReply(ownerIndex) {
+            context.recordTimeout(of: owner)
+        }
+    }
+
+    // MARK: The general path
+
+    /// Starts a read at any level. Fails it immediately if too few replicas are reachable or too many
+    /// reads are pending.
+    ///
     /// - Parameter projection: A result that serves the reader as well as the value.
-    package mutating func read(
+    package mutating func beginOnGeneralPath(
         _ key: GrepvineKey, level: GrepvineConsistency, atLeast: GrepvineVersion? = nil,
         ballot: GrepvineVersion? = nil,
         projection: Projection? = nil, purpose: PendingRead.Purpose, deadline: Instant,
@@ -73,17 +655,20 @@ package struct ReadPath: ~Copyable {
                 level: level, local: local,
                 atLeast: atLeast ?? .zero),
             ballot: ballot, purpose: purpose, deadline: deadline, startedAt: context.now.instant)
+        // A read that cannot reach its level fails at once, instead of at its deadline.
         if let quorumFailure = QuorumFailure.ifUnavailable(
             owners: owners, rule: read.coordinator.rule, level: level, local: local,
             isLive: { context.isReachable($0) })
         {
-            return finish(read, with: .failed(quorumFailure), context, replica)
+            return reportOutcome(of: read, .failed(quorumFailure), context, replica)
         }
+        // The queue is bounded (rule W6).
         guard generalPath.count < context.limits.maxPendingOperations,
             bytesHeld <= context.limits.maxPendingBytes
         else {
             context.metrics.overloaded += 1
-            return finish(read, with: .failed(.tooManyPending(owners, level)), context, replica)
+            return reportOutcome(
+                of: read, .failed(.tooManyPending(owners, level)), context, replica)
         }
         let id = context.nextID()
         let requests = read.coordinator.start()
@@ -101,31 +686,8 @@ package struct ReadPath: ~Copyable {
         scheduleHedge(of: id, context)
     }
 
-    /// Restarts the reads of partitions whose owners have changed (rule M1).
-    package mutating func reroute(
-        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        for id in generalPath.filter({ changed.contains($0.value.partition) }).keys.sorted() {
-            guard let old = generalPath.removeValue(forKey: id) else { continue }
-            bytesHeld -= old.bytes
-            context.metrics.rebalance.reroutedRequests += 1
-            restart(old, context, replica)
-        }
-        for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
-            guard let index = fastPath.index(of: id) else { continue }
-            context.metrics.rebalance.reroutedRequests += 1
-            fallBack(index, context, replica)
-        }
-    }
-
-    private mutating func restart(
-        _ old: PendingRead, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        read(
-            old.key, level: old.coordinator.level, atLeast: old.coordinator.atLeast,
-            ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, context, replica)
-    }
-
+    /// Sends requests to replicas, and handles the results that are known immediately: the local
+    /// replica's reply, and unreachable replicas.
     private mutating func sendRequests(
         _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
@@ -162,19 +724,10 @@ package struct ReadPath: ~Copyable {
             readLocalReplica(
                 wantsValue: localRequest.wantsValue, for: id, mayWait: true, context, replica)
         }
-        for owner in unreachable { fail(.unreachable, of: id, from: owner, context, replica) }
+        for owner in unreachable {
+            handleFailure(.unreachable, of: id, from: owner, context, replica)
+        }
         skipSilentHolder(of: id, context, replica)
-    }
-
-    /// Stops waiting for a silent owner if the read lacks only its value. The read then returns the
-    /// witness, from which nothing irreversible follows (rule E6).
-    private mutating func skipSilentHolder(
-        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard generalPath[id]?.coordinator.awaitsHolder == true,
-            let request = generalPath[id]?.outstanding.first(where: { context.isSilent($0.owner) })
-        else { return }
-        fail(.unreachable, of: id, from: request.owner, context, replica)
     }
 
     /// Serves a read's request to this node's own replica.
@@ -187,8 +740,9 @@ package struct ReadPath: ~Copyable {
         guard let key = generalPath[id]?.key, let partition = generalPath[id]?.partition else {
             return
         }
+        // The partition has moved away since the read began.
         guard context.isOwner(of: partition) else {
-            return fail(
+            return handleFailure(
                 .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, context,
                 replica)
         }
@@ -199,6 +753,7 @@ package struct ReadPath: ~Copyable {
                     of: $0, prepare: prepare, wantsValue: wantsValue, id, from: context.id,
                     epoch: context.epoch, context)
             }
+            // The replica calls this method again when the promise has ended.
             if isDeferred { return }
         }
         if let promise = generalPath[id]?.promise,
@@ -206,7 +761,7 @@ package struct ReadPath: ~Copyable {
                 replica.handlePrepare(promise, on: $0, partition, context)
             })
         {
-            return fail(.refused(.conflict), of: id, from: context.id, context, replica)
+            return handleFailure(.refused(.conflict), of: id, from: context.id, context, replica)
         }
         var reply = key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
         if generalPath[id]?.ballot == nil, replica.promises.isLocked(replica.store.hash(of: key)) {
@@ -230,7 +785,10 @@ package struct ReadPath: ~Copyable {
         _ reply: ReplicaReadReply?, of id: UInt64, from owner: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
+        // A replica answers a batched request singly if its reply is unusual, so the read starts
+        // again.
         if let index = fastPath.index(of: id) { return fallBack(index, context, replica) }
+        // The read has finished without this reply.
         guard let isOverdue = generalPath[id]?.isOverdue(context) else { return }
         // Do not trust a reply after the deadline: this node may have been paused, and the replica
         // may have lost its data since.
@@ -243,7 +801,7 @@ package struct ReadPath: ~Copyable {
                 generalPath[id]?.purpose = .atomic(rewrites: true)
             } else if !read.coordinator.mayBeStale, read.purpose.owner == nil, !context.isSoleOwner
             {
-                return fail(.refused(.conflict), of: id, from: owner, context, replica)
+                return handleFailure(.refused(.conflict), of: id, from: owner, context, replica)
             }
             reply.isRecovering = false
         }
@@ -268,31 +826,8 @@ package struct ReadPath: ~Copyable {
         }
     }
 
-    /// Updates `valueSizeEstimate` with the size of a value from another replica.
-    private mutating func recordValueSize(of bytes: Int) {
-        valueSizeEstimate = max(bytes, valueSizeEstimate - valueSizeEstimate / 16, Self.minEstimate)
-    }
-
-    private static let minEstimate = 4 << 10
-
-    package mutating func fail(
-        _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        generalPath[id]?.outstanding.removeAll { $0.owner == owner }
-        if let step = generalPath[id]?.coordinator.receive(failure, from: owner) {
-            proceed(id, step, context, replica)
-        }
-        // Two proposers that each hold one promise must not both wait for a silent third replica.
-        let awaitsSilentReplica = generalPath[id]?.outstanding.contains {
-            context.peers[$0.owner]?.health.isAvoided(at: context.now.instant) == true
-        }
-        if awaitsSilentReplica == true, let step = generalPath[id]?.coordinator.abortOnConflict() {
-            proceed(id, step, context, replica)
-        }
-    }
-
-    mutating func proceed(
+    /// Takes the step that a read's coordinator has decided on.
+    private mutating func proceed(
         _ id: UInt64, _ step: ReadCoordinator.Step, _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch step {
@@ -304,7 +839,7 @@ package struct ReadPath: ~Copyable {
         // The read's reply waits for the repair of the stale members of its quorum.
         case .readRepair(let reply, let owners):
             guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
-            for owner in owners { repair(owner, with: record, for: id, context) }
+            for owner in owners { sendRepair(to: owner, with: record, for: id, context) }
         case .reconcile:
             guard let read = generalPath[id] else { invariantFailure("read \(id) is unknown") }
             context.markDirty(read.partition)
@@ -319,78 +854,22 @@ package struct ReadPath: ~Copyable {
             let read = remove(id)
             // A read under a ballot needs no background repair, because its command is about to
             // rewrite the key.
-            if read.ballot == nil { repair(read, context) }
-            finish(read, with: outcome, context, replica)
-        }
-    }
-
-    private mutating func remove(_ id: UInt64) -> PendingRead {
-        guard let read = generalPath.removeValue(forKey: id) else {
-            invariantFailure("read \(id) is unknown")
-        }
-        bytesHeld -= read.bytes
-        invariant(
-            generalPath.isEmpty ? bytesHeld == 0 : bytesHeld >= 0, rule: "W6",
-            "\(generalPath.count) reads hold \(bytesHeld) bytes")
-        return read
-    }
-
-    /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
-    /// deadline.
-    package mutating func handleTimer(
-        _ timer: ReadID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let id = timer.number
-        guard let read = generalPath[id] else { return }
-        if read.isWaitingForHolder { return restart(remove(id), context, replica) }
-        if read.isOverdue(context) {
-            if let step = generalPath[id]?.coordinator.timeOut() {
-                proceed(id, step, context, replica)
-            }
-            return
-        }
-        let now = context.now.instant
-        let next = context.now.instant + context.timeouts.retry
-        context.timers.add(
-            .read(ReadID(id)), due: now < read.deadline ? min(read.deadline, next) : next)
-        generalPath[id]?.startedAt = nil
-        for request in read.outstanding { context.recordTimeout(of: request.owner) }
-        if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
-            return proceed(id, step, context, replica)
-        }
-        if let hedge = generalPath[id]?.coordinator.hedge() {
-            sendRequests([hedge], for: id, context, replica)
-        }
-        generalPath[id]?.outstanding.removeAll { !context.isBacklogged($0.owner) }
-        let lost = read.outstanding.filter { !context.isBacklogged($0.owner) }
-        sendRequests(lost, for: id, context, replica)
-        if let step = generalPath[id]?.coordinator.hedgeRepair() {
-            proceed(id, step, context, replica)
-        }
-    }
-
-    package mutating func linkDown(
-        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        // Only the general path can do without a reply, so it takes over first.
-        while let oldest = fastPath.oldest { fallBack(oldest, context, replica) }
-        for id in generalPath.keys.sorted()
-        where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {
-            fail(.unreachable, of: id, from: owner, context, replica)
+            if read.ballot == nil { repairInBackground(read, context) }
+            reportOutcome(of: read, outcome, context, replica)
         }
     }
 
     /// Acts on the outcome of a read according to its purpose: replies to the client, starts the
     /// write that follows, or notifies the requesting component.
-    private mutating func finish(
-        _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: NodeContext,
+    private mutating func reportOutcome(
+        of read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         if case .witness(let record) = outcome, read.projection == nil,
             context.configuration.plantedBugs.contains(.silenceAsLoss)
         {
             let lost = ReadCoordinator.Outcome.evicted(.upperBound(record.version.clock))
-            return finish(read, with: lost, context, replica)
+            return reportOutcome(of: read, lost, context, replica)
         }
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
@@ -415,12 +894,12 @@ package struct ReadPath: ~Copyable {
             context.emit(.readFinished(read.key, read.purpose, outcome))
             // The tracker answers any other read, because the client may cache it.
             guard case .witness = outcome else { return }
-            reply(to: client, with: outcome, of: read, context, replica)
+            replyWithOutcome(to: client, outcome, of: read, context, replica)
         case .get(let client):
             if let failure {
                 for reader in client.readers { context.reply(failure, to: reader.id) }
             } else {
-                reply(to: client, with: outcome, of: read, context, replica)
+                replyWithOutcome(to: client, outcome, of: read, context, replica)
             }
         case .watch(let request, let earlier):
             let bound = max(earlier, read.coordinator.lowestStablePoint)
@@ -438,8 +917,8 @@ package struct ReadPath: ~Copyable {
         if failure != nil { context.metrics.readFailures += 1 }
     }
 
-    private func reply(
-        to client: ClientRead, with outcome: ReadCoordinator.Outcome, of read: PendingRead,
+    private func replyWithOutcome(
+        to client: ClientRead, _ outcome: ReadCoordinator.Outcome, of read: PendingRead,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard case .witness = outcome, client.waitsForHolder else {
@@ -451,278 +930,33 @@ package struct ReadPath: ~Copyable {
         for reader in client.readers { context.reply(.failure(failure), to: reader.id) }
     }
 
-    /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
-    private mutating func scheduleHedge(of id: UInt64, _ context: NodeContext) {
-        guard let read = generalPath[id], read.coordinator.canHedge else { return }
-        hedging.budget.recordRequest()
-        let tailLatency = read.outstanding.reduce(TailLatencyEstimator.minEstimate) {
-            slowest, request in
-            max(slowest, context.peers[request.owner]?.health.tail.value ?? slowest)
+    private mutating func remove(_ id: UInt64) -> PendingRead {
+        guard let read = generalPath.removeValue(forKey: id) else {
+            invariantFailure("read \(id) is unknown")
         }
-        // A later hedge is pointless, because the retry timer resends the requests by then.
-        guard tailLatency < context.timeouts.retry else { return }
-        hedging.timers.add(id, deadline: context.now.instant + tailLatency)
+        bytesHeld -= read.bytes
+        invariant(
+            generalPath.isEmpty ? bytesHeld == 0 : bytesHeld >= 0, rule: "W6",
+            "\(generalPath.count) reads hold \(bytesHeld) bytes")
+        return read
     }
 
-    private mutating func hedgeIfDue(_ context: NodeContext, _ replica: LocalReplica) {
-        for id in hedging.timers.popExpired(until: context.now.instant) {
-            hedgeIfDue(id, context, replica)
-        }
-        guard hedging.nextFastPathHedge <= context.now.instant else { return }
-        var next = Instant.distantFuture
-        for index in fastPath.indices where !fastPath.isFinished(at: index) {
-            if fastPath[index].hedgeAt <= context.now.instant {
-                fastPath[index].hedgeAt = .distantFuture
-                hedge(index, context)
-            } else {
-                next = min(next, fastPath[index].hedgeAt)
-            }
-        }
-        // Scan the fast-path reads at most once per millisecond, however many there are.
-        hedging.nextFastPathHedge =
-            next == .distantFuture
-            ? next : max(next, context.now.instant + TailLatencyEstimator.minEstimate)
-    }
+    // MARK: Read repair
 
-    /// Queries one more replica if the read is still pending and the budget allows. The first reply
-    /// to arrive is used.
-    private mutating func hedgeIfDue(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard let read = generalPath[id], read.startedAt != nil, read.coordinator.canHedge else {
-            return
-        }
-        guard hedging.budget.tryAcquire() else {
-            context.metrics.readHedgesDenied += 1
-            return
-        }
-        context.metrics.readHedges += 1
-        generalPath[id]?.startedAt = nil
-        for request in read.outstanding {
-            guard let index = context.peers.position(of: request.owner) else { continue }
-            context.peers.all[index].health.tail.recordSlowReply()
-        }
-        if let hedge = generalPath[id]?.coordinator.hedge() {
-            sendRequests([hedge], for: id, context, replica)
-        }
-    }
-}
-
-/// Estimates of the memory that clients' reads take.
-extension ReadPath {
-    /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
-    /// may have a newer value, and the size is guessed for keys that this node does not own.
-    /// Returns 0 for an owned key while the store has no large records, because the limit on the
-    /// number of requests then suffices.
-    package func expectedBytes(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Int {
-        if !replica.store.hasLargeRecords, context.isOwner(of: hash.partition) { return 0 }
-        if let record = replica.store.find(key, hash) { return record.valueLength }
-        guard !context.isOwner(of: hash.partition) else { return 0 }
-        // The minimum is only a precaution, and must not make the read wait.
-        return max(
-            valueSizeEstimate, min(Self.minRemoteValueEstimate, context.budget.minLargeSize - 1))
-    }
-
-    /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent
-    /// remote reads few enough that replicas can send the replies even if all values have the
-    /// maximum size.
-    private static let minRemoteValueEstimate = 128 << 10
-}
-
-/// The quorum reads of Paxos rounds and transactions. They share
-/// the fast path with GET, and restart on the general path under the same ballot.
-extension ReadPath {
-    package mutating func read(
-        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let hasBegun = request.key.bytes.withUnsafeBytes { key in
-            begin(request, key, context, replica)
-        }
-        if !hasBegun { readOnGeneralPath(request, context, replica) }
-    }
-
-    mutating func readOnGeneralPath(
-        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let level = request.purpose.level
-        read(
-            request.key, level: level, atLeast: request.atLeast, ballot: request.ballot,
-            projection: level == .localQuorum
-                ? .reply(AtomicCommand("exists")) : request.projection,
-            purpose: request.purpose, deadline: request.deadline, context, replica)
-    }
-
-    private mutating func begin(
-        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        let hash =
-            request.localCopy?.queue.hash
-            ?? replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
-        let prepare = request.ballot.map(request.purpose.prepare(under:))
-        guard request.atLeast == .zero, !request.isRetry,
-            mayBatch(request, key, hash, context, replica),
-            prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
-            begin(
-                key, hash, .quorum, .none, from: .nearest, until: request.deadline,
-                usesFastReply: false, prepare: prepare, context)
-        else { return false }
-        let index = fastPath.indices.upperBound - 1
-        fastPath[index].quorumRead = quorumReads.insert(request)
-        fastPath[index].hasLocalVersion = request.localCopy != nil
-        if let prepare,
-            replica.promise(prepare, on: key, hash, sharing: request.key, context) == nil
-        {
-            fallBack(index, context, replica)
-        }
-        return true
-    }
-
-    private func mayBatch(
-        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        switch request.purpose {
-        case .atomic: request.localCopy != nil
-        // The general path limits the memory that large values take, and reports stable points.
-        case .transaction(_, _, removalBound: nil):
-            context.isOwner(of: hash.partition) && replica.store.witness(of: key, hash) == nil
-                && (!replica.store.hasLargeRecords
-                    || replica.store.find(key, hash)?.valueLength ?? 0
-                        <= (request.projection == nil
-                            ? Self.maxFastPathValueSize : Projection.maxPlainSize))
-        default: false
-        }
-    }
-
-    /// Reports a read for which enough other replicas have returned the same version. Falls back to
-    /// the general path if the local replica disagrees.
-    private mutating func finishQuorumRead(
-        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let read = fastPath[index]
-        fastPath.finish(at: index)
-        guard let request = read.quorumRead.map({ quorumReads.take($0) }),
-            let version = read.version
-        else { invariantFailure("a complete quorum read lacks its request or version") }
-        if let (localVersion, queue) = request.localCopy {
-            guard localVersion == version else {
-                return readOnGeneralPath(request, context, replica)
-            }
-            return context.emit(.localCopyConfirmed(queue))
-        }
-        guard request.ballot != nil || !replica.promises.isLocked(read.hash),
-            let local = replica.localCopy(of: request.key, read.hash, context),
-            local.storedVersion == version
-        else { return readOnGeneralPath(request, context, replica) }
-        context.emit(.readFinished(request.key, request.purpose, local))
-    }
-}
-
-/// The owner from which a read expects its value.
-enum ValueSource {
-    /// This node if it is an owner, and otherwise the one that answers soonest.
-    case nearest
-    /// The partition's holder. The length is known if this node has the value's witness.
-    case holder(length: Int?)
-
-    var knownLength: Int? { if case .holder(let length) = self { length } else { nil } }
-}
-
-extension LocalReplica {
-    /// A node that is not an owner concludes from its own witnesses that the cache is full.
-    @inline(__always)
-    func valueSource(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, for access: StringAccess = .value,
-        _ context: NodeContext
-    ) -> ValueSource {
-        guard store.hasWitnesses else { return .nearest }
-        guard context.isOwner(of: hash.partition) else { return .holder(length: nil) }
-        guard access != .header else { return .nearest }
-        return store.witness(of: key, hash).map { .holder(length: $0.valueLength) } ?? .nearest
-    }
-
-    /// Returns the outcome that a read of the key has if a quorum agrees with this replica; nil if
-    /// this replica does not count towards a quorum, or lacks the value.
-    ///
-    /// - Parameter withValue: If false, an empty string stands in for the value.
-    func localCopy(
-        of key: GrepvineKey, _ hash: KeyHash, withValue: Bool = true, _ context: NodeContext
-    ) -> ReadCoordinator.Outcome? {
-        guard context.isOwner(of: hash.partition) else { return nil }
-        return key.bytes.withUnsafeBytes { bytes -> ReadCoordinator.Outcome? in
-            let record = withValue ? load(bytes, hash, context) : store.access(bytes, hash)
-            let reply = readReply(bytes, record, hash.partition, context)
-            guard !reply.isRecovering else { return nil }
-            switch reply.state {
-            case .absent: return .absent
-            case .tombstone: return .tombstone(reply.version)
-            case .expired: return .expired(reply.version)
-            case .evicted: return .evicted(reply.version)
-            case .value, .witness:
-                guard let record, record.isLive(at: context.now.wall),
-                    !(record.isWitness && withValue)
-                else { return nil }
-                return .value(
-                    Record(
-                        key: key, version: reply.version, expiry: record.expiry,
-                        contentType: withValue ? record.contentType : .bytes,
-                        value: withValue ? Array(record.value) : [],
-                        stamp: withValue ? record.stamp : 0
-                    ))
-            }
-        }
-    }
-}
-
-extension ReadCoordinator.Outcome {
-    /// The version in the read replies that give this outcome.
-    var storedVersion: GrepvineVersion {
-        if case .evicted(let version) = self { version } else { version ?? .zero }
-    }
-}
-
-extension RequestID {
-    /// The ID of a fast-path read or write for which no client waits directly.
-    static var none: RequestID { RequestID(session: 0, number: 0) }
-}
-
-/// Identifies a read repair in flight: a record, identified by its version (rule V2), and the stale
-/// replica that it is sent to.
-package struct ReadRepairID: Hashable {
-    let version: GrepvineVersion
-    let owner: NodeID
-    /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
-    /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
-    /// through. It is zero for a round without a ballot, whose repair must not wait either.
-    var ballot: GrepvineVersion?
-}
-
-/// Read repair: sends the newest record to the replicas that a read found to be stale (rule R2).
-/// Concurrent reads that find the same stale replica share one write.
-extension ReadPath {
-    /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
-    mutating func repair(_ read: PendingRead, _ context: NodeContext) {
-        guard let (reply, owners) = read.coordinator.backgroundRepairs,
-            let record = reply.record(of: read.key)
-        else { return }
-        guard !reply.isProjected else { return context.markDirty(read.partition) }
-        for owner in owners { repair(owner, with: record, for: nil, context) }
-    }
+    // The newest record goes to the replicas that a read found to be stale (rule R2). Concurrent
+    // reads that find the same stale replica share one write.
 
     /// Sends a record to one stale replica, unless that repair is already in flight. The record
     /// keeps its version, so it never overwrites a newer one.
-    private mutating func repair(
-        _ owner: NodeID, with record: Record, for read: UInt64?, _ context: NodeContext
+    private mutating func sendRepair(
+        to owner: NodeID, with record: Record, for read: UInt64?, _ context: NodeContext
     ) {
         let pending = read.flatMap { generalPath[$0] }
         let ballot = pending?.ballot ?? (pending?.waitsForPromises == false ? .zero : nil)
         let repair = ReadRepairID(version: record.version, owner: owner, ballot: ballot)
         let isInFlight = repairs[repair] != nil
         repairs[repair, default: []] += read.map { [$0] } ?? []
+        // Another read has sent the same repair, and this one shares its outcome.
         guard !isInFlight else { return }
         let span = context.currentSpan?.child("read repair")
         span?.set("grepvine.peer", context.name(of: owner))
@@ -737,6 +971,16 @@ extension ReadPath {
                     deadline: context.now.instant + context.timeouts.operation,
                     startedAt: context.now.instant,
                     ballot: ballot, admission: .repair, span: span)))
+    }
+
+    /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
+    mutating func repairInBackground(_ read: PendingRead, _ context: NodeContext) {
+        guard let (reply, owners) = read.coordinator.backgroundRepairs,
+            let record = reply.record(of: read.key)
+        else { return }
+        // The reply lacks the value, so anti-entropy must copy it.
+        guard !reply.isProjected else { return context.markDirty(read.partition) }
+        for owner in owners { sendRepair(to: owner, with: record, for: nil, context) }
     }
 
     /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
@@ -793,6 +1037,236 @@ extension ReadPath {
         }
         if let step { proceed(id, step, context, replica) }
     }
+
+    // MARK: Replicas that are slow or down
+
+    /// Handles a replica that cannot answer a read, for which the coordinator may ask another.
+    package mutating func handleFailure(
+        _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        generalPath[id]?.outstanding.removeAll { $0.owner == owner }
+        if let step = generalPath[id]?.coordinator.receiveFailure(failure, from: owner) {
+            proceed(id, step, context, replica)
+        }
+        // Two proposers that each hold one promise must not both wait for a silent third replica.
+        let awaitsSilentReplica = generalPath[id]?.outstanding.contains {
+            context.peers[$0.owner]?.health.isAvoided(at: context.now.instant) == true
+        }
+        if awaitsSilentReplica == true, let step = generalPath[id]?.coordinator.abortOnConflict() {
+            proceed(id, step, context, replica)
+        }
+    }
+
+    /// Stops waiting for a silent owner if the read lacks only its value. The read then returns the
+    /// witness, from which nothing irreversible follows (rule E6).
+    private mutating func skipSilentHolder(
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard generalPath[id]?.coordinator.awaitsHolder == true,
+            let request = generalPath[id]?.outstanding.first(where: { context.isSilent($0.owner) })
+        else { return }
+        handleFailure(.unreachable, of: id, from: request.owner, context, replica)
+    }
+
+    /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
+    /// deadline.
+    package mutating func handleTimer(
+        _ timer: ReadID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let id = timer.number
+        // Timers are never cancelled, and most reads finish long before theirs fires.
+        guard let read = generalPath[id] else { return }
+        // The holder may be back by now.
+        if read.isWaitingForHolder { return restart(remove(id), context, replica) }
+        if read.isOverdue(context) {
+            if let step = generalPath[id]?.coordinator.timeOut() {
+                proceed(id, step, context, replica)
+            }
+            return
+        }
+        let now = context.now.instant
+        let next = context.now.instant + context.timeouts.retry
+        context.timers.add(
+            .read(ReadID(id)), due: now < read.deadline ? min(read.deadline, next) : next)
+        generalPath[id]?.startedAt = nil
+        for request in read.outstanding { context.recordTimeout(of: request.owner) }
+        if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
+            return proceed(id, step, context, replica)
+        }
+        if let hedge = generalPath[id]?.coordinator.hedge() {
+            sendRequests([hedge], for: id, context, replica)
+        }
+        generalPath[id]?.outstanding.removeAll { !context.isBacklogged($0.owner) }
+        let lost = read.outstanding.filter { !context.isBacklogged($0.owner) }
+        sendRequests(lost, for: id, context, replica)
+        if let step = generalPath[id]?.coordinator.hedgeRepair() {
+            proceed(id, step, context, replica)
+        }
+    }
+
+    /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
+    package mutating func linkDown(
+        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        // Only the general path can do without a reply, so it takes over first.
+        while let oldest = fastPath.oldest { fallBack(oldest, context, replica) }
+        for id in generalPath.keys.sorted()
+        where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {
+            handleFailure(.unreachable, of: id, from: owner, context, replica)
+        }
+    }
+
+    // MARK: Hedging
+
+    // A read that is slower than usual queries one more replica (rule R3).
+
+    /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
+    private mutating func scheduleHedge(of id: UInt64, _ context: NodeContext) {
+        guard let read = generalPath[id], read.coordinator.canHedge else { return }
+        hedging.budget.recordRequest()
+        let tailLatency = read.outstanding.reduce(TailLatencyEstimator.minEstimate) {
+            slowest, request in
+            max(slowest, context.peers[request.owner]?.health.tail.value ?? slowest)
+        }
+        // A later hedge is pointless, because the retry timer resends the requests by then.
+        guard tailLatency < context.timeouts.retry else { return }
+        hedging.timers.add(id, deadline: context.now.instant + tailLatency)
+    }
+
+    /// Hedges the reads of both paths that have waited longer than usual.
+    private mutating func hedgeSlowReads(_ context: NodeContext, _ replica: LocalReplica) {
+        for id in hedging.timers.popExpired(until: context.now.instant) {
+            hedgeGeneralRead(id, context, replica)
+        }
+        guard hedging.nextFastPathHedge <= context.now.instant else { return }
+        var next = Instant.distantFuture
+        for index in fastPath.indices where !fastPath.isFinished(at: index) {
+            if fastPath[index].hedgeAt <= context.now.instant {
+                fastPath[index].hedgeAt = .distantFuture
+                hedgeFastRead(index, context)
+            } else {
+                next = min(next, fastPath[index].hedgeAt)
+            }
+        }
+        // Scan the fast-path reads at most once per millisecond, however many there are.
+        hedging.nextFastPathHedge =
+            next == .distantFuture
+            ? next : max(next, context.now.instant + TailLatencyEstimator.minEstimate)
+    }
+
+    /// Sends a hedged request to one more replica, because the read is slower than usual (rule R3).
+    private mutating func hedgeFastRead(_ index: Int, _ context: NodeContext) {
+        let read = fastPath[index]
+        guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return }
+        // Hedges are limited, because they would add to an overload.
+        guard hedging.budget.tryAcquire() else {
+            context.metrics.readHedgesDenied += 1
+            return
+        }
+        context.metrics.readHedges += 1
+        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
+            let slow = context.routes.owner(rotation, of: read.hash.partition)
+            guard slow.peer >= 0, read.awaitsReply(slow.preference) else { continue }
+            context.peers.all[slow.peer].health.tail.recordSlowReply()
+        }
+        fastPath[index].markQueried(ownerIndex, forValue: read.awaitsValue)
+        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
+        defer { context.enter(outer) }
+        let size = Self.keyLengthSize + key(of: index).count + Int(read.prepareSize)
+        let item = UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size)
+        let kind = read.requestKind(forValue: read.awaitsValue)
+        let id = fastPath.id(at: index)
+        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, item)
+    }
+
+    /// Queries one more replica if the read is still pending and the budget allows. The first reply
+    /// to arrive is used.
+    private mutating func hedgeGeneralRead(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        // The read has finished or was resent, or has queried all replicas.
+        guard let read = generalPath[id], read.startedAt != nil, read.coordinator.canHedge else {
+            return
+        }
+        // Hedges are limited, because they would add to an overload.
+        guard hedging.budget.tryAcquire() else {
+            context.metrics.readHedgesDenied += 1
+            return
+        }
+        context.metrics.readHedges += 1
+        generalPath[id]?.startedAt = nil
+        for request in read.outstanding {
+            guard let index = context.peers.position(of: request.owner) else { continue }
+            context.peers.all[index].health.tail.recordSlowReply()
+        }
+        if let hedge = generalPath[id]?.coordinator.hedge() {
+            sendRequests([hedge], for: id, context, replica)
+        }
+    }
+
+    // MARK: Changes of owners
+
+    /// Restarts the reads of partitions whose owners have changed (rule M1).
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        for id in generalPath.filter({ changed.contains($0.value.partition) }).keys.sorted() {
+            guard let old = generalPath.removeValue(forKey: id) else { continue }
+            bytesHeld -= old.bytes
+            context.metrics.rebalance.reroutedRequests += 1
+            restart(old, context, replica)
+        }
+        for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
+            guard let index = fastPath.index(of: id) else { continue }
+            context.metrics.rebalance.reroutedRequests += 1
+            fallBack(index, context, replica)
+        }
+    }
+
+    private mutating func restart(
+        _ old: PendingRead, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        beginOnGeneralPath(
+            old.key, level: old.coordinator.level, atLeast: old.coordinator.atLeast,
+            ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, context, replica)
+    }
+
+    // MARK: The memory that reads take
+
+    /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
+    /// may have a newer value, and the size is guessed for keys that this node does not own.
+    /// Returns 0 for an owned key while the store has no large records, because the limit on the
+    /// number of requests then suffices.
+    package func expectedBytes(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Int {
+        if !replica.store.hasLargeRecords, context.isOwner(of: hash.partition) { return 0 }
+        if let record = replica.store.find(key, hash) { return record.valueLength }
+        guard !context.isOwner(of: hash.partition) else { return 0 }
+        // The minimum is only a precaution, and must not make the read wait.
+        return max(
+            valueSizeEstimate, min(Self.minRemoteValueEstimate, context.budget.minLargeSize - 1))
+    }
+
+    /// Updates `valueSizeEstimate` with the size of a value from another replica.
+    private mutating func recordValueSize(of bytes: Int) {
+        valueSizeEstimate = max(
+            bytes, valueSizeEstimate - valueSizeEstimate / Self.estimateDecayDivisor,
+            Self.minEstimate)
+    }
+}
+
+/// Identifies a read repair in flight: a record, identified by its version (rule V2), and the stale
+/// replica that it is sent to.
+package struct ReadRepairID: Hashable {
+    let version: GrepvineVersion
+    let owner: NodeID
+    /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
+    /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
+    /// through. It is zero for a round without a ballot, whose repair must not wait either.
+    var ballot: GrepvineVersion?
 }
 
 /// Timers and budget for hedged reads, which query one more replica when a read is slow (rule R3).
@@ -808,20 +1282,10 @@ struct ReadHedging {
     init(startingAt now: Instant) { timers = TimerWheel(startingAt: now, tick: .milliseconds(1)) }
 }
 
-/// The read behind WATCH (rule C9, docs/design/deletion.md).
-extension ReadPath {
-    /// How far the timestamp of a write that begins now can be behind this node's time: the largest
-    /// offsets of both clocks.
-    static let maxTimestampLag = VersionClock.tolerance * 2
-
-    /// Reads a key at QUORUM, and replies with the version that `Transaction.watched` expects.
-    package mutating func watch(
-        _ key: GrepvineKey, _ id: RequestID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
-        read(
-            key, level: .quorum, projection: .header, purpose: .watch(id, earlier: earlier),
-            deadline: context.operationDeadline, context, replica)
+extension ReadCoordinator.Outcome {
+    /// The version in the read replies that give this outcome.
+    var storedVersion: GrepvineVersion {
+        if case .evicted(let version) = self { version } else { version ?? .zero }
     }
 }
 
@@ -837,443 +1301,7 @@ extension ReadCoordinator.Outcome {
     }
 }
 
-/// The fast path for reads (docs/design/replication.md). One replica supplies the value, which is
-/// this node if it has it. As many others as the consistency level requires return only their
-/// version. On any disagreement, the read restarts on the general path.
-extension ReadPath {
-    /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
-    /// take the general path.
-    ///
-    /// - Parameter command: The command whose reply the client wants, unless that is the value.
-    package mutating func begin(
-        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
-        _ id: RequestID,
-        as command: AtomicCommand? = nil, _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        guard GrepvineKey.isReadable(key) else { return false }
-        let access = command?.stringAccess ?? .value
-        let source = replica.valueSource(key, hash, for: access, context)
-        guard !needsProjection(command, of: hash, from: source, context) else { return false }
-        var id = id
-        id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
-        let level = level ?? context.configuration.readConsistency
-        let end = context.operationDeadline
-        guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
-        guard begin(key, hash, level, id, from: source, until: end, usesFastReply: true, context)
-        else {
-            return Self.replyLocally(key, hash, level, to: id, as: command, context, replica)
-        }
-        attach(command, access)
-        context.replies.order.markBusy(id.keyOrderTicket)
-        context.countRequest(for: key)
-        return true
-    }
-
-    /// Whether another node should evaluate a command, which only the general path can ask for.
-    /// While remote values are small, batching saves more than a projection.
-    @inline(__always)
-    private func needsProjection(
-        _ command: AtomicCommand?, of hash: KeyHash, from source: ValueSource,
-        _ context: NodeContext
-    ) -> Bool {
-        guard let command else { return false }
-        let remoteSize =
-            source.knownLength ?? (context.isOwner(of: hash.partition) ? 0 : valueSizeEstimate)
-        return remoteSize > Self.minEstimate && Projection(command) != nil
-    }
-
-    /// Replies to a Redis read for which the local replica is enough. Returns false if it is not.
-    private static func replyLocally(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
-        to id: RequestID, as command: AtomicCommand?, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        guard context.limits.allowsFastPath else { return false }
-        var found: RecordView?
-        switch replica.readLocally(
-            key, hash.partition, hash, level: level, access: command?.stringAccess ?? .value,
-            isCounted: context.countsReads(of: id.session) && command?.touchesKey != false, context)
-        {
-        case .needsCoordinator: return false
-        case .absent: break
-        case .value(let record): found = record
-        }
-        // The reply releases the key, unless the read goes on to fetch chunks.
-        context.replies.order.markBusy(id.keyOrderTicket)
-        let isStale = !context.isUnreplicated(hash.partition)
-        reply(
-            with: found, mayBeStale: isStale, to: id, as: command, usesFastReply: true, context,
-            replica)
-        return true
-    }
-
-    /// Starts a decoded read request on the fast path. Returns false if it must take the general
-    /// path.
-    package mutating func begin(
-        _ key: GrepvineKey, _ level: GrepvineConsistency, _ id: RequestID,
-        as command: AtomicCommand?, mode: ReadMode, until end: Instant, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        guard mode != .header else { return false }
-        return key.bytes.withUnsafeBytes { bytes in
-            let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
-            let access = command?.stringAccess ?? .value
-            let source = replica.valueSource(bytes, hash, for: access, context)
-            guard !needsProjection(command, of: hash, from: source, context),
-                begin(
-                    bytes, hash, level, id, from: source, until: end, usesFastReply: false, context)
-            else { return false }
-            attach(command, access)
-            fastPath[fastPath.indices.upperBound - 1].mode = mode
-            return true
-        }
-    }
-
-    /// Gives the read that has just begun the command whose reply its client wants.
-    @inline(__always)
-    private mutating func attach(_ command: AtomicCommand?, _ access: StringAccess) {
-        guard let command else { return }
-        let index = fastPath.indices.upperBound - 1
-        fastPath[index].command = commands.insert(command)
-        fastPath[index].access = access
-    }
-
-    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
-    mutating func begin(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
-        _ request: RequestID, from source: ValueSource, until end: Instant, usesFastReply: Bool,
-        prepare: PaxosPrepareMessage? = nil, _ context: NodeContext
-    ) -> Bool {
-        let owners = context.routes.ownerCount(of: hash.partition)
-        guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
-            context.limits.allowsFastPath,
-            fastPath.count < context.limits.maxPendingOperations / 4
-        else { return false }
-        var holder: Int?
-        if case .holder = source, let peer = context.holderPeer(of: hash.partition),
-            context.peers.acceptsBatches(at: peer)
-        {
-            holder = peer
-        }
-        let isWitness = source.knownLength != nil
-        guard holder != nil || !isWitness else { return false }
-        let isLocalOwner = context.isOwner(of: hash.partition) && !(isWitness && level == .one)
-        let hasLocalValue = isLocalOwner && !isWitness
-        let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
-        // Large remote values gain nothing from batching, and would use memory while buffered.
-        guard requiredReplies > 0,
-            hasLocalValue || source.knownLength ?? valueSizeEstimate <= Self.maxFastPathValueSize
-        else { return false }
-        costlyInvariant(
-            context.quorumRule(of: hash.partition) == .majority, rule: "M2",
-            "a read takes the fast path, although a majority of \(hash.partition) is no quorum")
-        // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
-        var read = PendingFastRead(
-            request: request, hash: hash, level: owners == 1 ? .quorum : level,
-            startedAt: context.now.instant, deadline: end, requiredReplies: requiredReplies,
-            isLocalOwner: isLocalOwner, hasLocalValue: hasLocalValue, usesFastReply: usesFastReply,
-            prepareSize: UInt8(prepare?.batchedSize ?? 0))
-        /// The highest tail latency among the queried replicas, in nanoseconds.
-        var tailLatency: Int64 = 0
-        // Unless the value is local, the holder or the nearest replica sends it.
-        var valueSource: Int?
-        for _ in 0..<requiredReplies {
-            guard
-                let (ownerIndex, peer) = holder.take().map({ (0, $0) })
-                    ?? nextOwner(for: read, context)
-            else { return false }
-            if !hasLocalValue, valueSource == nil { valueSource = ownerIndex }
-            read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
-            tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
-        }
-        if fastPath.oldest == nil { hedging.nextFastPathHedge = .distantFuture }
-        // No other owner could send the value of a witness.
-        if tailLatency < context.retryNanoseconds, !isWitness {
-            read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
-            hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
-        }
-        hedging.budget.recordRequest()
-        let id = fastPath.nextID
-        // Store the key in its wire form, with a 2-byte length prefix.
-        let size = 2 + key.count + Int(read.prepareSize)
-        let start = fastPath.append(read, bytes: size)
-        start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
-        UnsafeMutableRawBufferPointer(start: start + 2, count: key.count).copyMemory(from: key)
-        prepare?.write(at: start + 2 + key.count)
-        let item = UnsafeRawBufferPointer(start: start, count: size)
-        for rotation in 0..<owners {
-            let owner = context.routes.owner(rotation, of: hash.partition)
-            guard read.wasQueried(owner.preference) else { continue }
-            let kind = read.requestKind(forValue: valueSource == owner.preference)
-            context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
-        }
-        return true
-    }
-
-    /// Maximum size of a value that is sent in a batch, in bytes.
-    static let maxFastPathValueSize = 64 << 10
-
-    /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
-    /// table.
-    ///
-    /// Among equally fast replicas it prefers the next one by node ID, whatever the key. The reads
-    /// of one event loop iteration then share frames, and the load stays even.
-    private func nextOwner(
-        for read: PendingFastRead, _ context: NodeContext
-    ) -> (ownerIndex: Int, peer: Int)? {
-        var best: (ownerIndex: Int, peer: Int)?
-        var lowestRank = Int.max
-        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
-            let owner = context.routes.owner(rotation, of: read.hash.partition)
-            let ownerIndex = owner.preference
-            let peer = owner.peer
-            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
-            else { continue }
-            let rank = context.readRank(ofPeer: peer)
-            if rank < lowestRank {
-                best = (ownerIndex, peer)
-                lowestRank = rank
-            }
-        }
-        return best
-    }
-
-    /// Sends a hedged request to one more replica, because the read is slower than usual (rule R3).
-    private mutating func hedge(_ index: Int, _ context: NodeContext) {
-        let read = fastPath[index]
-        guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return }
-        guard hedging.budget.tryAcquire() else {
-            context.metrics.readHedgesDenied += 1
-            return
-        }
-        context.metrics.readHedges += 1
-        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
-            let slow = context.routes.owner(rotation, of: read.hash.partition)
-            guard slow.peer >= 0, read.awaitsReply(slow.preference) else { continue }
-            context.peers.all[slow.peer].health.tail.recordSlowReply()
-        }
-        fastPath[index].markQueried(ownerIndex, forValue: read.awaitsValue)
-        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
-        defer { context.enter(outer) }
-        let size = 2 + key(of: index).count + Int(read.prepareSize)
-        let item = UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size)
-        let kind = read.requestKind(forValue: read.awaitsValue)
-        let id = fastPath.id(at: index)
-        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, item)
-    }
-
-    private func key(of index: Int) -> UnsafeRawBufferPointer {
-        let start = fastPath.start(of: index)
-        let count = UInt16(littleEndian: start.loadUnaligned(as: UInt16.self))
-        return UnsafeRawBufferPointer(start: start + 2, count: Int(count))
-    }
-
-    /// Handles a replica's batch of versions. Returns false if the body is malformed.
-    package mutating func handleVersionBatchReply(
-        _ body: RawSpan, from owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        guard body.byteCount % 24 == 0 else { return false }
-        let peer = context.peers.position(of: owner)
-        var complete = spareBatch.take()
-        defer { spareBatch = complete }
-        for offset in stride(from: 0, to: body.byteCount, by: 24) {
-            let id = body.word(at: offset)
-            guard let index = fastPath.index(of: id) else { continue }
-            if offset == 0 { recordLatency(of: owner, to: index, context) }
-            guard recordReply(body.version(at: offset + 8), of: index, from: peer, context) else {
-                fallBack(index, context, replica)
-                continue
-            }
-            guard fastPath[index].isComplete else { continue }
-            guard fastPath[index].isLocalOwner, !fastPath[index].hasLocalVersion else {
-                finish(index, context, replica)
-                continue
-            }
-            complete.append(id, RecordStore.Prefetch(fastPath[index].hash, for: .value))
-        }
-        for index in complete.indices {
-            let id = complete.item(index, in: replica.store).id
-            if let index = fastPath.index(of: id) { finish(index, context, replica) }
-        }
-        return true
-    }
-
-    /// Handles a replica's batch of records. Returns false if the body is malformed.
-    package mutating func handleReadBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> Bool {
-        let peer = context.peers.position(of: owner)
-        var offset = 0
-        while offset + 8 < body.count {
-            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
-            guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
-            let id = body.word(at: offset)
-            let isFirst = offset == 0
-            offset += 8 + record.size
-            guard let index = fastPath.index(of: id) else { continue }
-            if isFirst { recordLatency(of: owner, to: index, context) }
-            recordValueSize(of: record.valueLength)
-            guard !record.isTombstone, record.hasKey(key(of: index)),
-                recordReply(record.version, of: index, from: peer, context)
-            else {
-                fallBack(index, context, replica)
-                continue
-            }
-            if fastPath[index].isComplete {
-                finish(index, with: record, context, replica)
-            } else {
-                _ = takeBufferedRecord(of: index)
-                fastPath[index].record = bufferedRecords.insert(Array(record.encoded))
-            }
-        }
-        return offset == body.count
-    }
-
-    private func recordLatency(of owner: NodeID, to index: Int, _ context: NodeContext) {
-        context.recordReply(from: owner, after: context.now.instant - fastPath[index].startedAt)
-    }
-
-    /// Records the version that a replica returned. Returns false if the read must restart on the
-    /// general path.
-    ///
-    /// - Parameter peer: The replica's index in the peer table.
-    private mutating func recordReply(
-        _ version: GrepvineVersion, of index: Int, from peer: Int?, _ context: NodeContext
-    ) -> Bool {
-        // Do not trust a reply after the deadline: this node may have been paused, and the replica
-        // may have lost its data since.
-        guard context.now.instant < fastPath[index].deadline,
-            context.clock.observe(version.clock, at: context.now.wall),
-            let peer,
-            let ownerIndex = context.routes.preference(
-                ofPeer: peer, in: fastPath[index].hash.partition)
-        else { return false }
-        return fastPath[index].recordReply(version, from: ownerIndex)
-    }
-
-    /// Replies to the client with the value on which the replicas agree. Falls back to the general
-    /// path if the local replica disagrees.
-    ///
-    /// - Parameter found: The record that another replica has sent; by default the buffered one.
-    private mutating func finish(
-        _ index: Int, with found: RecordView? = nil, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        if let buffered = takeBufferedRecord(of: index), found == nil {
-            // The record was validated when it arrived.
-            return buffered.withUnsafeBytes {
-                let record = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
-                finish(index, with: record, context, replica)
-            }
-        }
-        let read = fastPath[index]
-        read.assertQuorum(of: context.routes.ownerCount(of: read.hash.partition))
-        guard read.quorumRead == nil else {
-            return finishQuorumRead(index, context, replica)
-        }
-        var found = found
-        if read.isLocalOwner {
-            let key = key(of: index)
-            let record = replica.load(key, read.hash, for: read.access, context)
-            let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            guard let reply, read.agrees(with: reply.version),
-                !replica.promises.isLocked(read.hash),
-                reply.state != .witness || found != nil || read.access == .header
-            else {
-                return fallBack(index, context, replica)
-            }
-            switch reply.state {
-            case .value: found = record
-            case .witness: found = found ?? record
-            default: found = nil
-            }
-        }
-        costlyInvariant(
-            found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
-            "a read returns a value whose version the other owners have not confirmed")
-        let command = read.command.map { commands.take($0) }
-        if found != nil, context.countsReads(of: read.request.session), command?.touchesKey != false
-        {
-            replica.countRead(of: key(of: index), read.hash, context)
-        }
-        fastPath.finish(at: index)
-        if found == nil {
-            replica.countMiss(read.hash, context)
-        } else {
-            context.metrics.reads.hits += 1
-        }
-        Self.reply(
-            with: found, mayBeStale: !read.isLocalOwner && read.level == .one, to: read.request,
-            as: command, usesFastReply: read.usesFastReply, context, replica)
-    }
-
-    @inline(__always)
-    private static func reply(
-        with found: RecordView?, mayBeStale: Bool, to id: RequestID, as command: AtomicCommand?,
-        usesFastReply: Bool, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        if let command, let reply = found?.reply(to: command, context) {
-            context.reply(.atomic(reply, .zero), to: id)
-        } else if usesFastReply, let found, !found.contentType.isChunked,
-            found.valueLength <= maxFastPathValueSize
-        {
-            context.replies.add(found, of: replica.store, to: id)
-        } else if usesFastReply, found == nil {
-            context.replies.add(fastPath: .absent, to: id)
-        } else {
-            context.reply(.entry(found.map { StoredEntry($0, mayBeStale: mayBeStale) }), to: id)
-        }
-    }
-
-    private mutating func takeBufferedRecord(of index: Int) -> [UInt8]? {
-        fastPath[index].record.take().map { bufferedRecords.take($0) }
-    }
-
-    /// Restarts a fast-path read on the general path.
-    mutating func fallBack(_ index: Int, _ context: NodeContext, _ replica: LocalReplica) {
-        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
-        defer { context.enter(outer) }
-        _ = takeBufferedRecord(of: index)
-        if let request = fastPath[index].quorumRead.map({ quorumReads.take($0) }) {
-            fastPath.finish(at: index)
-            return readOnGeneralPath(request, context, replica)
-        }
-        let request = fastPath[index].request
-        let deadline = fastPath[index].deadline
-        let level = fastPath[index].level
-        let key = GrepvineKey(Array(key(of: index)))
-        let command = fastPath[index].command.map { commands.take($0) }
-        let client = ClientRead([.init(request, as: command)], mode: fastPath[index].mode)
-        fastPath.finish(at: index)
-        read(
-            key, level: level, projection: client.projection, purpose: .get(client),
-            deadline: deadline, context, replica)
-    }
-
-    /// Records a timeout for each queried replica that has not replied.
-    mutating func recordTimeout(of read: PendingFastRead, _ context: NodeContext) {
-        let owners = context.topology?.owners(of: read.hash.partition) ?? []
-        for (ownerIndex, owner) in owners.enumerated() where read.awaitsReply(ownerIndex) {
-            context.recordTimeout(of: owner)
-        }
-    }
-
-    /// Moves reads that have waited for the retry interval to the general path, which retries each
-    /// of them individually, and hedges the slow ones.
-    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
-        let cutoff = context.now.instant - context.timeouts.retry
-        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
-            recordTimeout(of: fastPath[oldest], context)
-            fallBack(oldest, context, replica)
-        }
-        hedgeIfDue(context, replica)
-    }
-
-    /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
-    package mutating func nextWake(_ context: NodeContext) -> Instant {
-        let hedge = hedging.timers.nextDeadline ?? .distantFuture
-        guard let oldest = fastPath.oldest else { return hedge }
-        let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
-        return min(min(hedge, hedging.nextFastPathHedge), Instant(nanoseconds: timeout))
-    }
+extension RequestID {
+    /// The ID of a fast-path read or write for which no client waits directly.
+    static var none: RequestID { RequestID(session: 0, number: 0) }
 }

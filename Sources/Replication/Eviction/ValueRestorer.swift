@@ -199,7 +199,7 @@ package struct ValueRestorer {
             guard let record = RecordView.validated(records, checkingCRC: false) else {
                 return false
             }
-            guard replica.restore(record, context) else {
+            guard replica.restoreValue(record, context) else {
                 resumeAt = context.now.instant + context.timeouts.retry
                 linkDown(owner, context, replica)
                 return true

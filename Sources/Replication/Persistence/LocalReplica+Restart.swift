@@ -98,7 +98,7 @@ extension LocalReplica {
         guard !partitions.isRecovering(partition) else { return hasSpace }
         let keys = withheld.versions(in: partition)
         for roots in keys where hasSpace && roots[0].record.kind == .value {
-            if let record = replacement(for: roots, context) { hasSpace = merge(settled: record) }
+            if let record = replacement(for: roots, context) { hasSpace = mergeSettled(record) }
         }
         let tombstones = keys.map { $0[0].record }.filter { $0.kind == .tombstone }
         guard hasSpace, settle(tombstones, in: partition, context) else {
@@ -114,7 +114,7 @@ extension LocalReplica {
         var stored: [GrepvineKey: GrepvineVersion] = [:]
         for versions in withheld.versions(in: partition) {
             let root = versions.first { $0.record.kind == .value && hasChunks(of: $0.record) }
-            if let root, !merge(settled: root.record) { return false }
+            if let root, !mergeSettled(root.record) { return false }
             stored[versions[0].record.key] = store.find(versions[0].record.key)?.version
         }
         withheld.removeAll(in: partition) { $0.version <= stored[$0.key] ?? .zero }
@@ -161,7 +161,7 @@ extension LocalReplica {
                 record.version = context.clock.nextBallot(at: context.now.wall)
                 context.markDirty(partition)
             }
-            guard merge(settled: record) else { return false }
+            guard mergeSettled(record) else { return false }
         }
         return true
     }

@@ -336,7 +336,7 @@ extension LocalReplica {
         let isTooOld = zip(records, hashes).contains {
             horizons.rejects($0.version.clock, in: $1.partition)
         }
-        switch isTooOld ? nil : mergeAsSoleOwner(batch: records, hashes, admission) {
+        switch isTooOld ? nil : mergeBatchAsSoleOwner(records, hashes, admission) {
         case .accepted?:
             return nil
         case .overloaded?:

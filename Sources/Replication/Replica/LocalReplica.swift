@@ -40,7 +40,8 @@ package final class LocalReplica {
     }
 }
 
-// Writes.
+/// Writes. The same rules apply whether this node or another one coordinates the write, and `merge`
+/// is the way in for all of them.
 extension LocalReplica {
     /// Merges a replicated write, unless it is older than tombstone GC's cutoff (the purge horizon)
     /// or a Paxos promise on the key blocks it.
@@ -49,7 +50,7 @@ extension LocalReplica {
         admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         func merge() -> WriteCoordinator.Reply {
-            apply(
+            checkAndStore(
                 record, hash, expected: expected, ballot: ballot, admission: admission,
                 isWeak: isWeak, context)
         }
@@ -57,17 +58,22 @@ extension LocalReplica {
             ? checkingMerge(of: record, hash, context, merge) : merge()
     }
 
-    private func apply(
+    /// Performs the checks of `merge`, stores the record, and returns the reply.
+    private func checkAndStore(
         _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, ballot: GrepvineVersion?,
         admission: WriteAdmission, isWeak: Bool, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
+        // The coordinator has another topology, and learns this epoch from the reply (rule P4).
         guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
+        // The tombstone of a later delete may have been purged, so the write could revive the key
+        // (rule T2).
         if horizons.rejects(record.clock, in: hash.partition), !mayPassHorizon(record, hash),
             !context.configuration.plantedBugs.contains(.replayAfterPurge)
         {
             return belowHorizonReply(record, hash, expected: expected, context)
         }
         var promise: GrepvineVersion?
+        // A Paxos round on the key can keep the write out (rules C2, C3).
         if !promises.isIdle {
             promise = promises.ballot(of: hash)
             if let promise,
@@ -82,6 +88,7 @@ extension LocalReplica {
             if promise != nil { recordStore(of: record, hash, under: ballot) }
             if ballot == record.version { promises.endRetry(on: hash) }
         }
+        // After a power failure, a part of a collection waits until recovery has found the rest.
         if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
         context.readReports.send(beforeWriting: record.size, context)
         var admission = admission
@@ -127,12 +134,130 @@ extension LocalReplica {
         }
     }
 
+    /// Returns the reply to a write whose version this replica holds or has held.
+    @inline(__always)
+    func acknowledgement(of version: GrepvineVersion, _ hash: KeyHash) -> WriteCoordinator.Reply {
+        // A recovering replica may have lost a newer version, so it cannot order writes (rule R5).
+        guard partitions.countsForQuorum(hash.partition) else { return .acceptedWhileRecovering }
+        guard !promises.isEmpty else { return .accepted }
+        if version < promises.provisionalLimit, promises.isProvisional(version, of: hash) {
+            return .acceptedWhileRecovering
+        }
+        return promises.hasIntent(below: version, of: hash) ? .acceptedWhileLocked : .accepted
+    }
+
+    /// Validates and merges an encoded record, with the same checks as for a write from a peer.
+    func mergeEncoded(
+        _ record: [UInt8], expected: GrepvineVersion?, ballot: GrepvineVersion? = nil,
+        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
+        var record = record
+        if context.configuration.plantedBugs.contains(.equalVersionDifferentBytes) {
+            Self.corruptValue(&record)
+        }
+        return record.withUnsafeBytes { bytes in
+            guard let view = RecordView.validated(bytes, checkingCRC: false, isCopy: true) else {
+                return .refused(.badRequest)
+            }
+            // Apply the same clock skew check as the other owners do (rule V3).
+            guard context.clock.observe(view.version.clock, at: context.now.wall) else {
+                return .refused(.clockSkew)
+            }
+            return merge(
+                view, store.hash(of: view), expected: expected, ballot: ballot,
+                admission: admission, isWeak: isWeak, context)
+        }
+    }
+
+    /// Merges the record of a general-path write that this node coordinates.
+    func mergePending(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
+        // No peer is known to have accepted the record, so it may have been derived from a stale one.
+        guard write.base == nil else {
+            return write.record.withUnsafeBytes { bytes in
+                let view = RecordView(start: bytes.baseAddress!)
+                return refusal(of: view, store.hash(of: view), context)
+            }
+        }
+        let reply = mergeEncoded(
+            write.record, expected: write.expected, ballot: write.ballot,
+            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, context)
+        if reply == .accepted { assertSameValue(as: write) }
+        return reply
+    }
+
+    /// Stores a write that this node coordinates, after the other owners have accepted it. Its
+    /// version was above all local versions when assigned, so a newer stored version must have
+    /// arrived later. In that case the write counts as applied and then overwritten, unless an
+    /// atomic command may have read the key in between (rule W2).
+    func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        let reply = merge(record, hash, expected: nil, ballot: nil, context)
+        return resolveOwnWrite(reply, record, hash, context)
+    }
+
+    /// Like `mergeOwn`, for a write on the general path.
+    func mergeOwnPending(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
+        let reply = mergePending(write, context)
+        // Only a new plain write is known to have been above all local versions when it began.
+        guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
+            return reply
+        }
+        return write.record.withUnsafeBytes { bytes in
+            let view = RecordView(start: bytes.baseAddress!)
+            return resolveOwnWrite(reply, view, store.hash(of: view), context)
+        }
+    }
+
+    /// Handles a write that this node coordinates and stores last, if a newer version has arrived
+    /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
+    /// the partition is recovering or an atomic command may have read the key in between.
+    private func resolveOwnWrite(
+        _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash,
+        _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
+        switch reply {
+        case .superseded, .supersededMayHaveHeld: break
+        default: return reply
+        }
+        guard partitions.countsForQuorum(record.partition),
+            record.clock > partitions.recoveredAt,
+            hasHistory(at: record.clock, in: record.partition, context),
+            !promises.mayHaveSkipped(record.version, of: hash)
+        else { return reply }
+        store.recordSuperseded(record.version)
+        return acknowledgement(of: record.version, hash)
+    }
+
+    /// Stores a value under a new version, without checking purge horizons or Paxos promises. The
+    /// node must be the only member of its cluster.
+    @inline(__always)
+    func mergeAsSoleOwner(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, value: UnsafeRawBufferPointer,
+        _ contentType: GrepvineContentType, expiry: GrepvineTime?, _ context: NodeContext
+    ) -> MergeOutcome {
+        store.merge(
+            key: key, hash: hash, version: context.clock.next(at: context.now.wall), kind: .value,
+            expiry: expiry, contentType: contentType, value: value)
+    }
+
+    /// Stores all records or none, and ends their promises. The caller checks the purge horizons.
+    func mergeBatchAsSoleOwner(
+        _ records: [Record], _ hashes: [KeyHash], _ admission: WriteAdmission
+    ) -> MergeOutcome {
+        let outcome = store.merge(batch: records, admission: admission)
+        guard case .accepted = outcome else { return outcome }
+        for (record, hash) in zip(records, hashes) { promises.end(upTo: record.version, of: hash) }
+        return outcome
+    }
+
     /// Merges a record that anti-entropy or recovery copied from another owner.
-    func merge(
-        copy record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,
+    func mergeCopy(
+        _ record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,
         _ merged: inout RepairMergeResult, _ context: NodeContext
     ) {
         let hash = store.hash(of: record.key, partition: record.partition)
+        // The record cannot be merged now, so the partition does not count as repaired.
         guard admits(copy: record, hash, from: sender, context) else {
             merged.isComplete = false
             return
@@ -162,565 +287,30 @@ extension LocalReplica {
         case .identical, .superseded: break
         }
     }
-
-    /// Stores a value under a new version, without checking purge horizons or Paxos promises. The
-    /// node must be the only member of its cluster.
-    @inline(__always)
-    func mergeAsSoleOwner(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, value: UnsafeRawBufferPointer,
-        _ contentType: GrepvineContentType, expiry: GrepvineTime?, _ context: NodeContext
-    ) -> MergeOutcome {
-        store.merge(
-            key: key, hash: hash, version: context.clock.next(at: context.now.wall), kind: .value,
-            expiry: expiry, contentType: contentType, value: value)
-    }
-
-    /// Stores all records or none, and ends their promises. The caller checks the purge horizons.
-    func mergeAsSoleOwner(
-        batch records: [Record], _ hashes: [KeyHash], _ admission: WriteAdmission
-    ) -> MergeOutcome {
-        let outcome = store.merge(batch: records, admission: admission)
-        guard case .accepted = outcome else { return outcome }
-        for (record, hash) in zip(records, hashes) { promises.end(upTo: record.version, of: hash) }
-        return outcome
-    }
 }
 
-// Purge horizons.
+/// The replies to writes that arrive after a newer version, a purge or an eviction.
 extension LocalReplica {
-    /// Drops everything that this replica knows about a partition up to the timestamp `limit`: it
-    /// raises the purge horizon to `limit`, drops the records, and requires a checkpoint. The
-    /// eviction history stays, because it may stand for later writes (rule E1).
-    ///
-    /// - Parameter evenIfEmpty: if false and there was no record to drop, only the horizon moves.
-    /// - Returns: false if only the horizon moved.
-    @discardableResult
-    func reset(
-        _ partition: Partition, upTo limit: HybridTimestamp, evenIfEmpty: Bool = true
-    ) -> Bool {
-        horizons.reset(partition, above: limit)
-        let count = withheld.removeAll(in: partition) { $0.version.clock <= limit }
-        guard count + store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
-        if isPersistent { persistence.recordReset(of: partition) }
-        return true
-    }
-
-    /// Drops a partition that this node does not own, except its horizon. Returns the record count.
-    func drop(_ partition: Partition) -> Int {
-        let count = store.discard(partition, upTo: HybridTimestamp(rawValue: .max))
-        store.resetEvictionHistory(of: partition)
-        if count > 0, isPersistent { persistence.recordReset(of: partition) }
-        return count
-    }
-
-    /// Empties the partitions that a topology resets, and returns them (rule M7).
-    ///
-    /// - Parameter old: The previous topology; nil for the first one of this boot.
-    package func applyResets(
-        of new: Topology, after old: Topology?, _ context: NodeContext
-    ) -> [Partition] {
-        let resets = new.rebalance.resets.filter { partition, limit in
-            old.map { $0.rebalance.resets[partition] != limit }
-                ?? (horizons[partition].stable < limit)
-        }.sorted { $0.key < $1.key }
-        for (partition, limit) in resets {
-            context.clock.advance(limit)
-            reset(partition, upTo: limit)
-            guard old != nil else { continue }
-            // The decision may have been delayed, so that there are versions above the limit.
-            _ = drop(partition)
-            moves.restart(partition)
-        }
-        guard old != nil, !resets.isEmpty else { return [] }
-        endPromises(in: PartitionSet(resets.map(\.key)))
-        context.log(.warning, "partitions-reset", ["partitions": .count(resets.count)])
-        return resets.map(\.key)
-    }
-
-    /// Drops the records up to `limit`, for FLUSHALL. All partitions are flushed, so that the
-    /// acknowledgement holds in every topology.
-    ///
-    /// - Returns: true if the flush is complete. Otherwise `ComponentEvent.flushPersisted` follows
-    ///   when the next checkpoint is on disk.
-    package func flush(
-        upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID, _ context: NodeContext
-    ) -> Bool {
-        flushSuspensions.flushedUpTo = max(flushSuspensions.flushedUpTo, limit)
-        context.perform(.discard(store.flush(upTo: limit)))
-        // No record is left for these calls to drop one by one.
-        for partition in Partition.all { reset(partition, upTo: limit) }
-        promises.endAll(upTo: limit)
-        if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
-        return !isPersistent
-    }
-
-    /// Joins a round of tombstone GC: rejects writes with timestamps up to `limit` from now on,
-    /// then returns the digest of the records up to `limit`.
-    func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp) -> PartitionDigest {
-        horizons.joinRound(partition, upTo: limit)
-        store.evictionTime = max(store.evictionTime, limit.wall)
-        return store.digest(of: partition, upTo: limit)
-    }
-
-    /// Rejects writes up to `limit` from now on, which is always safe.
-    func raiseHorizon(of partition: Partition, to limit: HybridTimestamp) {
-        horizons.raise(partition, to: limit)
-    }
-
-    /// Purges the tombstones with timestamps up to `limit`. Returns false instead if this
-    /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
-    func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Bool {
-        guard horizons.markStable(partition, upTo: limit) else { return false }
-        removeTombstones(of: partition, upTo: limit)
-        return true
-    }
-
-    private func removeTombstones(of partition: Partition, upTo limit: HybridTimestamp) {
-        let horizon = horizons[partition]
-        invariant(
-            limit <= horizon.stable, rule: "T1",
-            "tombstones are purged up to \(limit), but the owners agree up to \(horizon.stable)")
-        invariant(
-            horizon.stable <= horizon.limit, rule: "T2",
-            "writes below the stable point of \(partition) are accepted")
-        _ = store.purge(partition, behind: limit)
-    }
-
-    /// Sets a partition's purge horizon as if it were read from a checkpoint. No record changes.
-    func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
-}
-
-// Promises.
-extension LocalReplica {
-    /// Makes and logs a Paxos promise. Returns false if a higher one exists or the log is full.
-    private func recordPromise(
-        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash, _ context: NodeContext
-    ) -> Bool {
-        invariant(
-            partitions.countsForQuorum(hash.partition), rule: "C4",
-            "a replica that has lost its data makes no promise")
-        let ballot = promise.ballot
-        let transaction = promise.transaction
-        // Abandoned promises must be able to end, so a takeover is never refused, and intents leave
-        // room for the promises on commit records.
-        let bytes = promises.checkpointBytes + key.bytes.count + (transaction == nil ? 0 : 64 << 10)
-        guard
-            context.isSoleOwner
-                || store.segmentLog?.reserveCheckpointSpace(promiseBytes: bytes) != false
-                || promises.ballot(of: hash) != nil
-        else { return false }
-        promises.maxCount = context.limits.maxPromises
-        guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
-            return false
-        }
-        // A single node logs no promise, because no peer could rely on it after a restart.
-        if context.isSoleOwner || !isPersistent { return true }
-        if persistence.append(.promise(ballot, key, transaction: transaction), to: &store) {
-            return true
-        }
-        promises.release(ballot, of: hash)
-        return false
-    }
-
-    /// Makes the key's record provisional until its promise ends. Returns false if the log is full.
-    func markProvisional(_ key: GrepvineKey, _ hash: KeyHash) -> Bool {
-        promises.markProvisional(hash)
-        return persistence.append(.provisional(key), to: &store)
-    }
-
-    /// - Parameter ballot: That of the round whose write or repair the record is.
-    private func recordStore(of record: RecordView, _ hash: KeyHash, under ballot: GrepvineVersion?)
-    {
-        let stored = store.find(record.key, hash)?.version ?? .zero
-        if stored < record.version, let promise = promises.ballot(of: hash),
-            record.version < promise
-        {
-            invariant(
-                ballot == promise || promises.isProvisional(record.version, of: hash), rule: "C2",
-                "\(record.version) is not stored below the promise \(promise)")
-        }
-        promises.recordStore(of: record.version, replacing: stored, hash)
-    }
-
-    /// Ends the promises up to the ballot of a record that this replica holds or has moved past.
-    /// A plain write ends none.
-    private func endPromises(by record: RecordView, _ hash: KeyHash) {
-        guard record.version.isReadModifyWrite else { return }
-        // After a restart, the stored version shows that a round has ended. An intent can outlast
-        // it.
-        if isPersistent, promises.isLocked(hash) {
-            _ = persistence.append(
-                .fulfilled(record.version, GrepvineKey(Array(record.key))), to: &store)
-        }
-        promises.end(upTo: record.version, of: hash)
-    }
-
-    /// Releases a promise. If the log is full, a restart revives it until it is overdue.
-    package func release(_ message: PromiseReleaseMessage, _ context: NodeContext) {
-        let ballot = message.ballot
-        let hash = store.hash(of: message.key)
-        if promises.release(ballot, of: hash), !context.isSoleOwner {
-            _ = persistence.append(.released(ballot, message.key), to: &store)
-        }
-        if message.willRetry {
-            promises.beginRetry(on: hash, now: context.now.instant)
-        } else {
-            promises.endRetry(on: hash)
-        }
-        deferredReads.removePrepare(ballot, of: hash)
-    }
-
-    func endPromises(in partitions: PartitionSet) { promises.endAll(in: partitions) }
-
-    package func takeFreedKey() -> KeyHash? { promises.takeFreedKey() }
-
-    /// Turns the key locks (intents) of a transaction whose outcome is known into ordinary Paxos
-    /// promises, which are then resolved as abandoned.
-    func freeIntents(of transaction: CommitRecord.ID) {
-        promises.clearIntents(of: transaction)
-    }
-
-    func overduePromises(
-        since time: Instant, now: Instant
-    ) -> (keys: [GrepvineKey], transactions: [CommitRecord.ID]) {
-        promises.overdue(since: time, now: now)
-    }
-}
-
-// Corrupt records.
-extension LocalReplica {
-    /// Returns a key's record, loading its value from disk if necessary. A corrupt record is
-    /// dropped and reported as nil, and its partition is recovered from the other owners.
-    func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext)
-        -> RecordView?
-    {
-        if let record = store.load(key, hash) { return record }
-        if store.hasCorruptRecords { recover(store.takeCorruptPartitions(), context) }
-        return nil
-    }
-
-    /// Drops corrupt records and starts recovering their partitions from the other owners.
-    func dropCorrupt(_ corrupt: [GrepvineKey], _ context: NodeContext) {
-        guard !corrupt.isEmpty else { return }
-        for key in corrupt { store.dropCorrupt(key) }
-        recover(store.takeCorruptPartitions(), context)
-    }
-
-    /// Salvages an on-disk segment in which corruption was found, and recovers the affected
-    /// partitions.
-    package func salvage(_ serial: UInt64, _ context: NodeContext) {
-        store.salvage(serial: serial)
-        recover(store.takeCorruptPartitions(), context)
-    }
-
-    /// Moves `RecordStore.yieldedBytes` towards a target, in steps that eviction can follow.
-    package func yield(_ bytes: Int, of limit: Int) {
-        store.yieldedBytes = min(bytes, limit / 2, store.yieldedBytes + limit / 256)
-    }
-
-    package func setDigestSecret(_ secret: SipHash.Key) { store.setDigestSecret(secret) }
-
-    /// Verifies every record of a partition. If one was corrupt, the caller must call
-    /// `markDataLost`.
-    func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
-}
-
-// Eviction, expiry, compaction and indexes.
-extension LocalReplica {
-    package func beginMaintenance(_ context: NodeContext) {
-        evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
-        let isCurrent = isInSync && !evictionRole.lacksReads(at: context.now.instant)
-        witnessRole.update(isCurrent: isCurrent, store, context)
-        store.restrictDemotion(to: witnessRole.offered)
-        store.use(hugePages: !moves.isUnderLoad)
-        maintenance.beginCycle(&store, context)
-        searchDemand.tick(at: context.now.instant)
-        guard context.configuration.indexesForGrep else { return }
-        store.tickIndexing(isSearched: searchDemand.hasEarnedIndexes)
-    }
-
-    /// The periodic work.
-    package func tick(_ context: NodeContext) {
-        beginMaintenance(context)
-        context.readReports.send(context)
-        requestRoom(context)
-        compress(after: nil, context)
-        persistence.appendProgress(to: &store, context)
-        partitions.lease.update(context)
-        checkIsolation(context)
-        replyCache.expire(now: context.now.instant)
-    }
-
-    /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
-    /// and ready before its next tick.
-    package func resumeEviction(_ context: NodeContext) {
-        guard store.evictionMode == .paused, context.evicts,
-            SettingsComparison(context)?.allowsEviction == true
-        else { return }
-        beginMaintenance(context)
-    }
-
-    package func continueMaintenance(_ context: NodeContext) {
-        maintenance.runSlice(&store, context)
-    }
-
-    package func compress(after job: CompressionJob.Result?, _ context: NodeContext) {
-        maintenance.compress(after: job, &store, context)
-    }
-
-    func beginFullCompaction() -> Bool { store.beginFullCompaction() }
-
-    package func endFullCompaction() -> Int { store.endFullCompaction() }
-
-    /// Compresses for writes to come, unless eviction can make room for them.
-    package func compress(toFit size: Int) {
-        if !store.isEvicting || size > store.room { store.compress(toFit: size) }
-    }
-
-    package func compactForLogSpace(minDeadBytes: Int) {
-        store.compactForLogSpace(minDeadBytes: minDeadBytes)
-    }
-
-    /// Leaves evictions to the other owners until this replica has caught up (rule E2).
-    func recordAbsence(_ context: NodeContext) {
-        evictionRole.recordAbsence(&store, context)
-    }
-
-    /// Evicts for another owner, which may not decide evictions itself.
-    package func makeRoom(_ request: RoomRequestMessage, for peer: NodeID, _ context: NodeContext) {
-        guard let topology = context.topology, !evictionRole.isDeferring,
-            !topology.partitions(sharedBy: context.id, and: peer).isEmpty
-        else { return }
-        let count = topology.partitions(ownedBy: context.id).count
-        store.makeRoom(request.bytesToEvict(usedBytes: store.usedBytes, partitions: count))
-    }
-
-    /// Evicts a key that another owner has evicted.
-    func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion) {
-        _ = store.evictRecord(of: key, hash, upTo: version)
-    }
-
-    func allowDemotion(in partitions: PartitionSet, upTo mark: DemotionMark) {
-        store.allowDemotion(in: partitions, upTo: mark)
-    }
-
-    /// Evicts a witness whose value no owner has, and notifies the other owners.
-    func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion, _ context: NodeContext) {
-        invariant(
-            context.isHolder(of: Partition(of: key)), rule: "E6",
-            "only the holder evicts a witness for lack of its value")
-        if store.evictWitness(key, version) { context.metrics.lostValues += 1 }
-    }
-
-    /// Stores another owner's value in place of its witness. Returns false if there is no room.
-    func restore(_ value: RecordView, _ context: NodeContext) -> Bool {
-        let hash = store.hash(of: value)
-        guard store.witness(of: value.key, hash)?.version == value.version else { return true }
-        guard store.restore(value, hash: hash) else {
-            evictionRole.recordOverflow(of: hash.partition)
-            return false
-        }
-        context.metrics.restoredValues += 1
-        return true
-    }
-
-    /// Merges the eviction history of another owner.
-    ///
-    /// - Parameter keyHashes: the keys of the other owner; nil if they are the same as here.
-    func mergeEvictionHistory(
-        _ evictions: EvictionList, of partition: Partition, holding keyHashes: Set<UInt64>?
-    ) {
-        store.mergeEvictionHistory(
-            of: partition, floor: evictions.floor, evictions.entries, holding: keyHashes)
-    }
-
-    func forgetEvictions(of partition: Partition) {
-        store.resetEvictionHistory(of: partition)
-    }
-
-    package func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) {
-        _ = store.attach(index, to: job)
-    }
-
-    package var keyChanges: KeyChangeBuffer {
-        get { store.keyChanges }
-        _modify { yield &store.keyChanges }
-    }
-
-    func takeChangedCollections() -> [GrepvineKey] { store.takeChangedCollections() }
-    func evictCollection(_ key: GrepvineKey) { store.evictCollection(key) }
-
-    package func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
-}
-
-// Persistence.
-extension LocalReplica {
-    /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
-    package func restore(_ persisted: PersistedLogContents, _ context: NodeContext) {
-        persistence.restore(persisted, &store, &horizons, &promises, context)
-        if !persisted.segments.isEmpty { partitions.waitForTime() }
-    }
-
-    var withheld: WithheldRecords {
-        get { persistence.withheld }
-        _modify { yield &persistence.withheld }
-    }
-
-    /// Merges a record that was withheld, or its replacement. Returns false if the store is full.
-    func merge(settled record: Record) -> Bool {
-        let outcome = record.encoded().withUnsafeBytes { bytes in
-            let view = RecordView(start: bytes.baseAddress!)
-            return store.merge(view, hash: store.hash(of: view), isCopy: true, admission: .repair)
-        }
-        if case .overloaded = outcome { return false } else { return true }
-    }
-
-    package func recordSync(upTo position: LogPosition) {
-        store.recordSync(upTo: position)
-    }
-
-    /// Passes on the bytes that were appended to the log since the last call.
-    package func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
-        persistence.appendChanges(of: &horizons, to: &store)
-        store.drainUnpersisted(body)
-    }
-
-    /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
-    package func makeCheckpoint(
-        _ context: NodeContext
-    ) -> (checkpoint: Checkpoint, freed: [UInt64]) {
-        let isComplete = isComplete(context)
-        let checkpoint = persistence.takeCheckpoint(
-            of: store, horizons, promises, isComplete: isComplete, context)
-        return (checkpoint, store.takeFreed())
-    }
-
-    func requestCheckpoint() -> UInt64 { persistence.requestCheckpoint() }
-
-    package func checkpointWasWritten(_ metadataSequence: UInt64, _ context: NodeContext) {
-        persistence.checkpointWasWritten(metadataSequence, context)
-    }
-
-    func setLacksHistory(_ lacksHistory: Bool) { persistence.lacksHistory = lacksHistory }
-
-    /// Starts two histories that other nodes may query: the versions that were overwritten here,
-    /// and the replies to forwarded atomic commands. Both are incomplete for timestamps up to
-    /// `start`.
-    func startHistory(after start: HybridTimestamp) {
-        store.enableVersionHistory(after: start)
-        replyCache.begin(after: start)
-    }
-
-    /// Drops all records, for a node that restarts under another id. Returns the files that the new
-    /// replica must delete, and the first serial number that it may use.
-    package func retire() -> (freed: [UInt64], next: UInt64) {
-        store.removeAll()
-        return (store.takeFreed(), store.nextSerial)
-    }
-
-    package func inheritFiles(_ retired: (freed: [UInt64], next: UInt64)) {
-        store.inheritLog(freed: retired.freed, next: retired.next)
-    }
-}
-
-// Planted bugs, which break the invariants so that the simulator can show that it finds them.
-extension LocalReplica {
-    func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
-        removeTombstones(of: partition, upTo: limit)
-    }
-
-    func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
-        record.key.bytes.withUnsafeBytes { _ = store.remove($0, hash, ifVersion: record.version) }
-    }
-}
-
-/// Merges writes into the local replica and builds the replies. The same rules apply whether this
-/// node or another one coordinates the write.
-extension LocalReplica {
-    /// Handles a write that this node coordinates and stores last, if a newer version has arrived
-    /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
-    /// the partition is recovering or an atomic command may have read the key in between.
-    private func resolveOwnWrite(
-        _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash,
-        _ context: NodeContext
-    ) -> WriteCoordinator.Reply {
-        switch reply {
-        case .superseded, .supersededMayHaveHeld: break
-        default: return reply
-        }
-        guard partitions.countsForQuorum(record.partition),
-            record.clock > partitions.recoveredAt,
-            hasHistory(at: record.clock, in: record.partition, context),
-            !promises.mayHaveSkipped(record.version, of: hash)
-        else { return reply }
-        store.recordSuperseded(record.version)
-        return acknowledgement(of: record.version, hash)
-    }
-
-    /// Validates and merges an encoded record, with the same checks as for a write from a peer.
-    func merge(
-        _ record: [UInt8], expected: GrepvineVersion?, ballot: GrepvineVersion? = nil,
-        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: NodeContext
-    ) -> WriteCoordinator.Reply {
-        var record = record
-        if context.configuration.plantedBugs.contains(.equalVersionDifferentBytes) {
-            Self.corruptValue(&record)
-        }
-        return record.withUnsafeBytes { bytes in
-            guard let view = RecordView.validated(bytes, checkingCRC: false, isCopy: true) else {
-                return .refused(.badRequest)
-            }
-            // Apply the same clock skew check as the other owners do (rule V3).
-            guard context.clock.observe(view.version.clock, at: context.now.wall) else {
-                return .refused(.clockSkew)
-            }
-            return merge(
-                view, store.hash(of: view), expected: expected, ballot: ballot,
-                admission: admission, isWeak: isWeak, context)
-        }
-    }
-
-    func merge(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
-        // No peer is known to have accepted the record, so it may have been derived from a stale one.
-        guard write.base == nil else {
-            return write.record.withUnsafeBytes { bytes in
-                let view = RecordView(start: bytes.baseAddress!)
-                return refusal(of: view, store.hash(of: view), context)
-            }
-        }
-        let reply = merge(
-            write.record, expected: write.expected, ballot: write.ballot,
-            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, context)
-        if reply == .accepted { assertSameValue(as: write) }
-        return reply
-    }
-
-    /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
-    private static func corruptValue(_ record: inout [UInt8]) {
-        let value = record.withUnsafeBytes { RecordView(start: $0.baseAddress!).valueStart }
-        guard let end = record.lastIndex(of: UInt8(ascii: "\n")), end > value else { return }
-        record[end - 1] ^= 1
-    }
-
-    /// Stores a write that this node coordinates, after the other owners have accepted it. Its
-    /// version was above all local versions when assigned, so a newer stored version must have
-    /// arrived later. In that case the write counts as applied and then overwritten, unless an
-    /// atomic command may have read the key in between (rule W2).
-    func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
+    /// Returns the reply to a write when a newer version is stored. If this replica held the
+    /// write's version before, the write has been applied and is acknowledged (rule W2).
+    private func supersededReply(
+        _ record: RecordView, by newer: GrepvineVersion, _ context: NodeContext
+    )
         -> WriteCoordinator.Reply
     {
-        let reply = merge(record, hash, expected: nil, ballot: nil, context)
-        return resolveOwnWrite(reply, record, hash, context)
-    }
-
-    func mergeOwn(_ write: PendingWrite, _ context: NodeContext) -> WriteCoordinator.Reply {
-        let reply = merge(write, context)
-        guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
-            return reply
-        }
-        return write.record.withUnsafeBytes { bytes in
-            let view = RecordView(start: bytes.baseAddress!)
-            return resolveOwnWrite(reply, view, store.hash(of: view), context)
+        switch wasStored(record.version, in: record.partition, context) {
+        case true? where !partitions.countsForQuorum(record.partition): .acceptedWhileRecovering
+        // The newer record may be one that recovery brought back. It was then committed before this
+        // write began, and the replica would have rejected the write had it not lost the record.
+        case true?
+        where record.clock <= partitions.recoveredAt
+            && !record.version.isReadModifyWrite:
+            .supersededMayHaveHeld(newer)
+        case true?: acknowledgement(of: record.version, store.hash(of: record))
+        case false?: .superseded(newer)
+        // The store's history does not show whether it ever held this version. In a one-node
+        // cluster it cannot have, because no other node could have sent it the write.
+        case nil: context.isSoleOwner ? .superseded(newer) : .supersededMayHaveHeld(newer)
         }
     }
 
@@ -746,27 +336,40 @@ extension LocalReplica {
             || context.configuration.plantedBugs.contains(.nodeWideHistory)
     }
 
-    /// Returns the reply to a write when a newer version is stored. If this replica held the
-    /// write's version before, the write has been applied and is acknowledged (rule W2).
-    private func supersededReply(
-        _ record: RecordView, by newer: GrepvineVersion, _ context: NodeContext
-    )
-        -> WriteCoordinator.Reply
-    {
-        switch wasStored(record.version, in: record.partition, context) {
-        case true? where !partitions.countsForQuorum(record.partition): .acceptedWhileRecovering
-        // The newer record may be one that recovery brought back. It was then committed before this
-        // write began, and the replica would have rejected the write had it not lost the record.
-        case true?
-        where record.clock <= partitions.recoveredAt
-            && !record.version.isReadModifyWrite:
-            .supersededMayHaveHeld(newer)
-        case true?: acknowledgement(of: record.version, store.hash(of: record))
-        case false?: .superseded(newer)
-        // The store's history does not show whether it ever held this version. In a one-node
-        // cluster it cannot have, because no other node could have sent it the write.
-        case nil: context.isSoleOwner ? .superseded(newer) : .supersededMayHaveHeld(newer)
+    /// Whether a write at or below the purge horizon repeats the stored version, or evicts it at a
+    /// time after the horizon (docs/design/deletion.md).
+    private func mayPassHorizon(_ record: RecordView, _ hash: KeyHash) -> Bool {
+        let stored = store.find(record.key, hash)?.version
+        return stored == record.version
+            || record.isTombstone && stored?.afterEviction == record.version
+                && !record.isPurgeable(behind: horizons.horizon(of: hash.partition))
+    }
+
+    /// Returns the reply to a write that is too old to accept, because tombstones up to its
+    /// timestamp may have been purged, and whose version is not already stored (rule T2).
+    private func belowHorizonReply(
+        _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
+        let stored = store.find(record.key, hash)?.version
+        // The owners have agreed that this version is deleted, and have purged it. A read repair of
+        // the same version can treat it as stored.
+        if stored == nil, expected == record.version,
+            record.isPurgeable(behind: horizons[record.partition].stable)
+        {
+            return partitions.countsForQuorum(record.partition)
+                ? .accepted : .acceptedWhileRecovering
         }
+        let horizon = horizons.horizon(of: record.partition)
+        // Read repair omits the time of an eviction, and a notice can be late.
+        if record.isTombstone, stored?.afterEviction == record.version {
+            let time = horizon.wall + .milliseconds(1)
+            return mergeEviction(of: record.key, record.version, at: time, context)
+        }
+        context.metrics.tombstoneGC.rejectedWrites += 1
+        if let stored, stored.clock > horizon {
+            return supersededReply(record, by: stored, context)
+        }
+        return belowLimitReply(record, upTo: horizon, context)
     }
 
     /// Returns the reply to a write that is rejected as too old: its timestamp is at or below
@@ -791,245 +394,10 @@ extension LocalReplica {
             .error, "version-reused",
             ["partition": .count(record.partition.number), "version": .of(record.version)])
     }
-
-    /// Whether a write at or below the purge horizon repeats the stored version, or evicts it at a
-    /// time after the horizon (docs/design/deletion.md).
-    private func mayPassHorizon(_ record: RecordView, _ hash: KeyHash) -> Bool {
-        let stored = store.find(record.key, hash)?.version
-        return stored == record.version
-            || record.isTombstone && stored?.afterEviction == record.version
-                && !record.isPurgeable(behind: horizons.horizon(of: hash.partition))
-    }
-
-    /// Merges the tombstone of an eviction under `volatile-s3fifo`.
-    @discardableResult
-    func merge(
-        evictionOf key: UnsafeRawBufferPointer, _ version: GrepvineVersion, at time: GrepvineTime,
-        _ context: NodeContext
-    ) -> WriteCoordinator.Reply {
-        var tombstone = Record.tombstone(GrepvineKey(Array(key)), version)
-        tombstone.expiry = time
-        return merge(tombstone.encoded(), expected: nil, context)
-    }
-
-    /// Returns the reply to a write that is too old to accept, because tombstones up to its
-    /// timestamp may have been purged, and whose version is not already stored (rule T2).
-    private func belowHorizonReply(
-        _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, _ context: NodeContext
-    ) -> WriteCoordinator.Reply {
-        let stored = store.find(record.key, hash)?.version
-        // The owners have agreed that this version is deleted, and have purged it. A read repair of
-        // the same version can treat it as stored.
-        if stored == nil, expected == record.version,
-            record.isPurgeable(behind: horizons[record.partition].stable)
-        {
-            return partitions.countsForQuorum(record.partition)
-                ? .accepted : .acceptedWhileRecovering
-        }
-        let horizon = horizons.horizon(of: record.partition)
-        // Read repair omits the time of an eviction, and a notice can be late.
-        if record.isTombstone, stored?.afterEviction == record.version {
-            let time = horizon.wall + .milliseconds(1)
-            return merge(evictionOf: record.key, record.version, at: time, context)
-        }
-        context.metrics.tombstoneGC.rejectedWrites += 1
-        if let stored, stored.clock > horizon {
-            return supersededReply(record, by: stored, context)
-        }
-        return belowLimitReply(record, upTo: horizon, context)
-    }
-}
-
-/// Applies purge horizons from GC rounds and from peers, which attach them to every record transfer
-/// (rules T2–T5).
-extension LocalReplica {
-    /// Purges the tombstones up to `limit`, after all participants of a round have been found to
-    /// hold the same records up to there.
-    package func completePurgeRound(
-        _ partition: Partition, upTo limit: HybridTimestamp, _ context: NodeContext
-    ) {
-        if context.isOwner(of: partition) { _ = purge(partition, upTo: limit) }
-    }
-
-    func adoptHorizon(_ horizons: HorizonList, _ context: NodeContext) {
-        for entry in horizons.entries {
-            adoptHorizon(entry.horizon, of: entry.partition, context)
-        }
-    }
-
-    /// Raises the local purge horizon to a peer's. If the peer has purged tombstones in a GC round
-    /// that this replica did not take part in, the replica was excluded or has lost its data since.
-    /// Its records from before that purge may have been deleted elsewhere, so it drops them and
-    /// recovers the partition.
-    ///
-    /// - Returns: true if the partition was reset in this way.
-    @discardableResult
-    func adoptHorizon(_ horizon: PurgeHorizon, of partition: Partition, _ context: NodeContext)
-        -> Bool
-    {
-        guard stores(partition, context), context.clock.observe(horizon.limit, at: context.now.wall)
-        else { return false }
-        raiseHorizon(of: partition, to: horizon.limit)
-        guard horizon.stable > horizons[partition].stable else { return false }
-        if purge(partition, upTo: horizon.stable) { return false }
-        if store.keyChanges.journal != nil { context.emit(.journalBypassed(partition)) }
-        let isInSync = state(of: partition, context).countsForQuorum
-        // An in-sync replica must recover even if it had no records to drop, because it may lack
-        // records that the others agreed on.
-        guard reset(partition, upTo: horizon.stable, evenIfEmpty: isInSync) else { return false }
-        context.metrics.tombstoneGC.partitionResets += 1
-        let wasRecovered = recoveringCount == 0
-        partitions.beginRecovery(of: partition)
-        moves.restart(partition)
-        context.emit(.partitionReset(partition))
-        if wasRecovered, recoveringCount > 0 {
-            context.log(
-                .warning, "resync-required",
-                [
-                    "hint": .text(
-                        "this node missed a tombstone purge or a flush and must copy the"
-                            + " affected partitions again")
-                ])
-            context.emit(.metadataChanged)
-        }
-        return true
-    }
 }
 
 /// The Paxos acceptor role of a replica, for atomic commands and transactions (rule C2).
 extension LocalReplica {
-    /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
-    /// must be above the key's version and the purge horizon, so that it can also serve as a
-    /// fencing token. A recovering replica or a non-owner returns true without promising, because
-    /// its read reply does not count.
-    func handlePrepare(
-        _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
-        _ context: NodeContext
-    ) -> Bool {
-        guard context.isOwner(of: partition) else { return true }
-        let hash = store.hash(of: key, partition: partition)
-        let stored = readReply(key, store.access(key, hash), partition, context).version
-        return handlePrepare(promise, on: GrepvineKey(Array(key)), hash, holding: stored, context)
-    }
-
-    /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`.
-    func handlePrepare(
-        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
-        holding stored: GrepvineVersion,
-        _ context: NodeContext
-    ) -> Bool {
-        guard admits(promise, above: stored, in: hash.partition, context) else { return false }
-        guard partitions.countsForQuorum(hash.partition) else { return true }
-        guard !context.configuration.plantedBugs.contains(.forgottenPromises) else { return true }
-        return recordPromise(promise, on: key, hash, context)
-    }
-
-    private func admits(
-        _ prepare: PaxosPrepareMessage, above stored: GrepvineVersion, in partition: Partition,
-        _ context: NodeContext
-    ) -> Bool {
-        // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
-        let firstBallot = prepare.transaction?.ballot ?? prepare.ballot
-        return context.clock.observe(prepare.ballot.clock, at: context.now.wall)
-            && !flushSuspensions.isActive(at: context.now.instant)
-            && prepare.ballot.clock > stored.clock
-            && firstBallot.clock > horizons.horizon(of: partition)
-    }
-
-    /// Whether a proposer holds the key's promise, or has announced that it will prepare again.
-    func isContended(_ hash: KeyHash, _ context: NodeContext) -> Bool {
-        !promises.isIdle
-            && (promises.ballot(of: hash) != nil
-                || promises.holdsBackWrites(
-                    to: hash, after: context.now.instant - context.timeouts.retry))
-    }
-
-    /// Returns the reply to a write whose version this replica holds or has held.
-    @inline(__always)
-    func acknowledgement(of version: GrepvineVersion, _ hash: KeyHash) -> WriteCoordinator.Reply {
-        guard partitions.countsForQuorum(hash.partition) else { return .acceptedWhileRecovering }
-        guard !promises.isEmpty else { return .accepted }
-        if version < promises.provisionalLimit, promises.isProvisional(version, of: hash) {
-            return .acceptedWhileRecovering
-        }
-        return promises.hasIntent(below: version, of: hash) ? .acceptedWhileLocked : .accepted
-    }
-
-    /// Whether a new plain write waits for a round, which such writes could otherwise starve. The
-    /// wait is short, so that a write does not depend on the proposer (rule C3).
-    private func holdsBack(
-        _ record: RecordView, _ hash: KeyHash, isWeak: Bool, _ context: NodeContext
-    ) -> Bool {
-        !record.version.isReadModifyWrite
-            && promises.holdsBackWrites(
-                to: hash, isWeak: isWeak, after: context.now.instant - context.timeouts.retry)
-            && store.find(record.key, hash)?.version ?? .zero < record.version
-    }
-
-    /// Releases a ballot's promise on all replicas, because its proposer will not write under it.
-    ///
-    /// - Parameter willRetry: Whether plain writes should go on waiting for the next ballot.
-    func releaseEverywhere(
-        _ ballot: GrepvineVersion?, on key: GrepvineKey, willRetry: Bool = false,
-        _ context: NodeContext
-    ) {
-        guard let ballot else { return }
-        let message = PromiseReleaseMessage(ballot: ballot, key: key, willRetry: willRetry)
-        let item = message.encoded()
-        for owner in context.topology?.owners(of: Partition(of: key)) ?? []
-        where owner != context.id {
-            let id = context.nextID()
-            guard let peer = context.connectedPeer(owner) else { continue }
-            _ = context.add(item, PromiseReleaseMessage.kind, id, toPeerAt: peer)
-        }
-        release(message, context)
-    }
-
-    /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
-    ///
-    /// A proposer's read repair passes its own promise, but not one that it has preempted. Once the
-    /// promise is overdue, the reply names the proposer's ballot, under which it must write the
-    /// value instead (C2). That is the last resort, because it hides the outcome from the writer.
-    func promiseRejection(
-        _ record: RecordView, _ hash: KeyHash, promising promise: GrepvineVersion,
-        to ballot: GrepvineVersion?
-    ) -> WriteCoordinator.Reply? {
-        guard record.version < promise,
-            ballot != promise || promises.hasPreemptedBallot(above: record.version, of: hash),
-            store.find(record.key, hash)?.version ?? .zero < record.version
-        else { return nil }
-        let isOverdue = promises.reports(of: hash) > 0
-        return ballot == promise && isOverdue && partitions.countsForQuorum(hash.partition)
-            ? .supersededMayHaveHeld(promise) : .promised
-    }
-
-    /// Makes a promise that counts towards a quorum, and returns the key's version. Returns nil if
-    /// the prepare is rejected or has to wait, or if this replica is recovering or not an owner.
-    func promise(
-        _ prepare: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        sharing keyStorage: GrepvineKey? = nil, _ context: NodeContext
-    ) -> GrepvineVersion? {
-        guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
-        let reply = readReply(key, store.access(key, hash), hash.partition, context)
-        guard !reply.isRecovering,
-            handlePrepare(
-                prepare, on: keyStorage ?? GrepvineKey(Array(key)), hash, holding: reply.version,
-                context)
-        else { return nil }
-        checkCountingReply(to: prepare, hash)
-        return reply.version
-    }
-
-    /// Asserts what a coordinator concludes from a read reply that counts towards its quorum.
-    func checkCountingReply(to prepare: PaxosPrepareMessage?, _ hash: KeyHash) {
-        guard let prepare else {
-            return invariant(!promises.isLocked(hash), rule: "C3", "no read of a locked key counts")
-        }
-        invariant(
-            promises.ballot(of: hash) == prepare.ballot, rule: "C2",
-            "a replica that answers the prepare \(prepare.ballot) holds its promise")
-    }
-
     /// Handles Paxos phase 2 for a record whose version is its ballot.
     ///
     /// - Parameters:
@@ -1045,7 +413,8 @@ extension LocalReplica {
             return .refused(.clockSkew)
         }
         replyCache.store(replies, of: record.version, now: context.now.instant)
-        if let base, !prepare(for: record, hash, ifStoring: base, context) {
+        // A one-phase round has evaluated its commands on another version than this replica has.
+        if let base, !prepareConditionally(for: record, hash, ifStoring: base, context) {
             return refusal(of: record, hash, context)
         }
         return merge(
@@ -1054,7 +423,7 @@ extension LocalReplica {
 
     /// Performs phase 1 for a conditional accept, if it would return `base` and preempt no
     /// proposer. The record is stored next, so no promise is recorded (rule C14).
-    private func prepare(
+    private func prepareConditionally(
         for record: RecordView, _ hash: KeyHash, ifStoring base: GrepvineVersion,
         _ context: NodeContext
     ) -> Bool {
@@ -1099,6 +468,232 @@ extension LocalReplica {
         default: return .baseMismatch
         }
     }
+
+    /// Makes a promise that counts towards a quorum, and returns the key's version. Returns nil if
+    /// the prepare is rejected or has to wait, or if this replica is recovering or not an owner.
+    func promise(
+        _ prepare: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        sharing keyStorage: GrepvineKey? = nil, _ context: NodeContext
+    ) -> GrepvineVersion? {
+        guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
+        let reply = readReply(key, store.access(key, hash), hash.partition, context)
+        guard !reply.isRecovering,
+            promiseIfAdmitted(
+                prepare, on: keyStorage ?? GrepvineKey(Array(key)), hash, holding: reply.version,
+                context)
+        else { return nil }
+        checkCountingReply(to: prepare, hash)
+        return reply.version
+    }
+
+    /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
+    /// must be above the key's version and the purge horizon, so that it can also serve as a
+    /// fencing token. A recovering replica or a non-owner returns true without promising, because
+    /// its read reply does not count.
+    func handlePrepare(
+        _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
+        _ context: NodeContext
+    ) -> Bool {
+        guard context.isOwner(of: partition) else { return true }
+        let hash = store.hash(of: key, partition: partition)
+        let stored = readReply(key, store.access(key, hash), partition, context).version
+        return promiseIfAdmitted(
+            promise, on: GrepvineKey(Array(key)), hash, holding: stored, context)
+    }
+
+    /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`.
+    func promiseIfAdmitted(
+        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
+        holding stored: GrepvineVersion,
+        _ context: NodeContext
+    ) -> Bool {
+        guard admits(promise, above: stored, in: hash.partition, context) else { return false }
+        guard partitions.countsForQuorum(hash.partition) else { return true }
+        guard !context.configuration.plantedBugs.contains(.forgottenPromises) else { return true }
+        return recordPromise(promise, on: key, hash, context)
+    }
+
+    /// Whether a ballot is above the stored version and the purge horizon, and no flush is under way.
+    private func admits(
+        _ prepare: PaxosPrepareMessage, above stored: GrepvineVersion, in partition: Partition,
+        _ context: NodeContext
+    ) -> Bool {
+        // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
+        let firstBallot = prepare.transaction?.ballot ?? prepare.ballot
+        return context.clock.observe(prepare.ballot.clock, at: context.now.wall)
+            && !flushSuspensions.isActive(at: context.now.instant)
+            && prepare.ballot.clock > stored.clock
+            && firstBallot.clock > horizons.horizon(of: partition)
+    }
+
+    /// The space in a checkpoint that intents leave for the promises on commit records, without which
+    /// their transactions could not end.
+    private static let commitPromiseBytes = 64 << 10
+
+    /// Makes and logs a Paxos promise. Returns false if a higher one exists or the log is full.
+    private func recordPromise(
+        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash, _ context: NodeContext
+    ) -> Bool {
+        invariant(
+            partitions.countsForQuorum(hash.partition), rule: "C4",
+            "a replica that has lost its data makes no promise")
+        let ballot = promise.ballot
+        let transaction = promise.transaction
+        // Abandoned promises must be able to end, so a takeover is never refused, and intents leave
+        // room for the promises on commit records.
+        let bytes =
+            promises.checkpointBytes + key.bytes.count
+            + (transaction == nil ? 0 : Self.commitPromiseBytes)
+        guard
+            context.isSoleOwner
+                || store.segmentLog?.reserveCheckpointSpace(promiseBytes: bytes) != false
+                || promises.ballot(of: hash) != nil
+        else { return false }
+        promises.maxCount = context.limits.maxPromises
+        guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
+            return false
+        }
+        // A single node logs no promise, because no peer could rely on it after a restart.
+        if context.isSoleOwner || !isPersistent { return true }
+        if persistence.append(.promise(ballot, key, transaction: transaction), to: &store) {
+            return true
+        }
+        promises.release(ballot, of: hash)
+        return false
+    }
+
+    /// Asserts what a coordinator concludes from a read reply that counts towards its quorum.
+    func checkCountingReply(to prepare: PaxosPrepareMessage?, _ hash: KeyHash) {
+        guard let prepare else {
+            return invariant(!promises.isLocked(hash), rule: "C3", "no read of a locked key counts")
+        }
+        invariant(
+            promises.ballot(of: hash) == prepare.ballot, rule: "C2",
+            "a replica that answers the prepare \(prepare.ballot) holds its promise")
+    }
+
+    /// Whether a proposer holds the key's promise, or has announced that it will prepare again.
+    func isContended(_ hash: KeyHash, _ context: NodeContext) -> Bool {
+        !promises.isIdle
+            && (promises.ballot(of: hash) != nil
+                || promises.holdsBackWrites(
+                    to: hash, after: context.now.instant - context.timeouts.retry))
+    }
+
+    /// Whether a new plain write waits for a round, which such writes could otherwise starve. The
+    /// wait is short, so that a write does not depend on the proposer (rule C3).
+    private func holdsBack(
+        _ record: RecordView, _ hash: KeyHash, isWeak: Bool, _ context: NodeContext
+    ) -> Bool {
+        !record.version.isReadModifyWrite
+            && promises.holdsBackWrites(
+                to: hash, isWeak: isWeak, after: context.now.instant - context.timeouts.retry)
+            && store.find(record.key, hash)?.version ?? .zero < record.version
+    }
+
+    /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
+    ///
+    /// A proposer's read repair passes its own promise, but not one that it has preempted. Once the
+    /// promise is overdue, the reply names the proposer's ballot, under which it must write the
+    /// value instead (C2). That is the last resort, because it hides the outcome from the writer.
+    func promiseRejection(
+        _ record: RecordView, _ hash: KeyHash, promising promise: GrepvineVersion,
+        to ballot: GrepvineVersion?
+    ) -> WriteCoordinator.Reply? {
+        guard record.version < promise,
+            ballot != promise || promises.hasPreemptedBallot(above: record.version, of: hash),
+            store.find(record.key, hash)?.version ?? .zero < record.version
+        else { return nil }
+        let isOverdue = promises.reports(of: hash) > 0
+        return ballot == promise && isOverdue && partitions.countsForQuorum(hash.partition)
+            ? .supersededMayHaveHeld(promise) : .promised
+    }
+
+    /// - Parameter ballot: That of the round whose write or repair the record is.
+    private func recordStore(of record: RecordView, _ hash: KeyHash, under ballot: GrepvineVersion?)
+    {
+        let stored = store.find(record.key, hash)?.version ?? .zero
+        if stored < record.version, let promise = promises.ballot(of: hash),
+            record.version < promise
+        {
+            invariant(
+                ballot == promise || promises.isProvisional(record.version, of: hash), rule: "C2",
+                "\(record.version) is not stored below the promise \(promise)")
+        }
+        promises.recordStore(of: record.version, replacing: stored, hash)
+    }
+
+    /// Makes the key's record provisional until its promise ends. Returns false if the log is full.
+    func markProvisional(_ key: GrepvineKey, _ hash: KeyHash) -> Bool {
+        promises.markProvisional(hash)
+        return persistence.append(.provisional(key), to: &store)
+    }
+}
+
+/// The end of promises.
+extension LocalReplica {
+    /// Ends the promises up to the ballot of a record that this replica holds or has moved past.
+    /// A plain write ends none.
+    private func endPromises(by record: RecordView, _ hash: KeyHash) {
+        guard record.version.isReadModifyWrite else { return }
+        // After a restart, the stored version shows that a round has ended. An intent can outlast
+        // it.
+        if isPersistent, promises.isLocked(hash) {
+            _ = persistence.append(
+                .fulfilled(record.version, GrepvineKey(Array(record.key))), to: &store)
+        }
+        promises.end(upTo: record.version, of: hash)
+    }
+
+    /// Releases a promise. If the log is full, a restart revives it until it is overdue.
+    package func release(_ message: PromiseReleaseMessage, _ context: NodeContext) {
+        let ballot = message.ballot
+        let hash = store.hash(of: message.key)
+        if promises.release(ballot, of: hash), !context.isSoleOwner {
+            _ = persistence.append(.released(ballot, message.key), to: &store)
+        }
+        if message.willRetry {
+            promises.beginRetry(on: hash, now: context.now.instant)
+        } else {
+            promises.endRetry(on: hash)
+        }
+        deferredReads.removePrepare(ballot, of: hash)
+    }
+
+    /// Releases a ballot's promise on all replicas, because its proposer will not write under it.
+    ///
+    /// - Parameter willRetry: Whether plain writes should go on waiting for the next ballot.
+    func releaseEverywhere(
+        _ ballot: GrepvineVersion?, on key: GrepvineKey, willRetry: Bool = false,
+        _ context: NodeContext
+    ) {
+        guard let ballot else { return }
+        let message = PromiseReleaseMessage(ballot: ballot, key: key, willRetry: willRetry)
+        let item = message.encoded()
+        for owner in context.topology?.owners(of: Partition(of: key)) ?? []
+        where owner != context.id {
+            let id = context.nextID()
+            guard let peer = context.connectedPeer(owner) else { continue }
+            _ = context.add(item, PromiseReleaseMessage.kind, id, toPeerAt: peer)
+        }
+        release(message, context)
+    }
+
+    func endAllPromises(in partitions: PartitionSet) { promises.endAll(in: partitions) }
+
+    package func takeFreedKey() -> KeyHash? { promises.takeFreedKey() }
+
+    /// Turns the key locks (intents) of a transaction whose outcome is known into ordinary Paxos
+    /// promises, which are then resolved as abandoned.
+    func freeIntents(of transaction: CommitRecord.ID) {
+        promises.clearIntents(of: transaction)
+    }
+
+    func overduePromises(
+        since time: Instant, now: Instant
+    ) -> (keys: [GrepvineKey], transactions: [CommitRecord.ID]) {
+        promises.overdue(since: time, now: now)
+    }
 }
 
 /// The replica's side of outcome recovery, which determines whether a forwarded atomic command was
@@ -1142,8 +737,244 @@ extension LocalReplica {
     }
 }
 
-/// Replication of evictions. An owner that evicts notifies the others (rule E1). Following a notice
-/// is always safe, because a replica remembers the versions that it has evicted.
+/// Purge horizons, from rounds of tombstone GC, from flushes, and from peers, which attach them to
+/// every transfer of records (rules T2–T5).
+extension LocalReplica {
+    /// Joins a round of tombstone GC: rejects writes with timestamps up to `limit` from now on,
+    /// then returns the digest of the records up to `limit`.
+    func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp) -> PartitionDigest {
+        horizons.joinRound(partition, upTo: limit)
+        store.evictionTime = max(store.evictionTime, limit.wall)
+        return store.digest(of: partition, upTo: limit)
+    }
+
+    /// Purges the tombstones up to `limit`, after all participants of a round have been found to
+    /// hold the same records up to there.
+    package func completePurgeRound(
+        _ partition: Partition, upTo limit: HybridTimestamp, _ context: NodeContext
+    ) {
+        if context.isOwner(of: partition) { _ = purge(partition, upTo: limit) }
+    }
+
+    /// Purges the tombstones with timestamps up to `limit`. Returns false instead if this
+    /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
+    func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Bool {
+        guard horizons.markStable(partition, upTo: limit) else { return false }
+        removeTombstones(of: partition, upTo: limit)
+        return true
+    }
+
+    private func removeTombstones(of partition: Partition, upTo limit: HybridTimestamp) {
+        let horizon = horizons[partition]
+        invariant(
+            limit <= horizon.stable, rule: "T1",
+            "tombstones are purged up to \(limit), but the owners agree up to \(horizon.stable)")
+        invariant(
+            horizon.stable <= horizon.limit, rule: "T2",
+            "writes below the stable point of \(partition) are accepted")
+        _ = store.purge(partition, behind: limit)
+    }
+
+    /// Rejects writes up to `limit` from now on, which is always safe.
+    func raiseHorizon(of partition: Partition, to limit: HybridTimestamp) {
+        horizons.raise(partition, to: limit)
+    }
+
+    /// Calls `adoptHorizon` for each partition of a list.
+    func adoptHorizons(_ horizons: HorizonList, _ context: NodeContext) {
+        for entry in horizons.entries {
+            adoptHorizon(entry.horizon, of: entry.partition, context)
+        }
+    }
+
+    /// Raises the local purge horizon to a peer's. If the peer has purged tombstones in a GC round
+    /// that this replica did not take part in, the replica was excluded or has lost its data since.
+    /// Its records from before that purge may have been deleted elsewhere, so it drops them and
+    /// recovers the partition.
+    ///
+    /// - Returns: true if the partition was reset in this way.
+    @discardableResult
+    func adoptHorizon(_ horizon: PurgeHorizon, of partition: Partition, _ context: NodeContext)
+        -> Bool
+    {
+        // The partition is not kept here, or the horizon is too far ahead of the clock (rule V3).
+        guard stores(partition, context), context.clock.observe(horizon.limit, at: context.now.wall)
+        else { return false }
+        raiseHorizon(of: partition, to: horizon.limit)
+        // The peer has purged nothing that this replica has not.
+        guard horizon.stable > horizons[partition].stable else { return false }
+        // This replica took part in the round, and has only missed its last message.
+        if purge(partition, upTo: horizon.stable) { return false }
+        if store.keyChanges.journal != nil { context.emit(.journalBypassed(partition)) }
+        let isInSync = state(of: partition, context).countsForQuorum
+        // An in-sync replica must recover even if it had no records to drop, because it may lack
+        // records that the others agreed on.
+        guard reset(partition, upTo: horizon.stable, evenIfEmpty: isInSync) else { return false }
+        context.metrics.tombstoneGC.partitionResets += 1
+        let wasRecovered = recoveringCount == 0
+        partitions.beginRecovery(of: partition)
+        moves.restart(partition)
+        context.emit(.partitionReset(partition))
+        if wasRecovered, recoveringCount > 0 {
+            context.log(
+                .warning, "resync-required",
+                [
+                    "hint": .text(
+                        "this node missed a tombstone purge or a flush and must copy the"
+                            + " affected partitions again")
+                ])
+            context.emit(.metadataChanged)
+        }
+        return true
+    }
+
+    /// Drops the records up to `limit`, for FLUSHALL. All partitions are flushed, so that the
+    /// acknowledgement holds in every topology.
+    ///
+    /// - Returns: true if the flush is complete. Otherwise `ComponentEvent.flushPersisted` follows
+    ///   when the next checkpoint is on disk.
+    package func flush(
+        upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID, _ context: NodeContext
+    ) -> Bool {
+        flushSuspensions.flushedUpTo = max(flushSuspensions.flushedUpTo, limit)
+        context.perform(.discard(store.flush(upTo: limit)))
+        // No record is left for these calls to drop one by one.
+        for partition in Partition.all { reset(partition, upTo: limit) }
+        promises.endAll(upTo: limit)
+        if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
+        return !isPersistent
+    }
+
+    /// Drops everything that this replica knows about a partition up to the timestamp `limit`: it
+    /// raises the purge horizon to `limit`, drops the records, and requires a checkpoint. The
+    /// eviction history stays, because it may stand for later writes (rule E1).
+    ///
+    /// - Parameter evenIfEmpty: if false and there was no record to drop, only the horizon moves.
+    /// - Returns: false if only the horizon moved.
+    @discardableResult
+    func reset(
+        _ partition: Partition, upTo limit: HybridTimestamp, evenIfEmpty: Bool = true
+    ) -> Bool {
+        horizons.reset(partition, above: limit)
+        let count = withheld.removeAll(in: partition) { $0.version.clock <= limit }
+        guard count + store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
+        if isPersistent { persistence.recordReset(of: partition) }
+        return true
+    }
+
+    /// Drops a partition that this node does not own, except its horizon. Returns the record count.
+    func drop(_ partition: Partition) -> Int {
+        let count = store.discard(partition, upTo: HybridTimestamp(rawValue: .max))
+        store.resetEvictionHistory(of: partition)
+        if count > 0, isPersistent { persistence.recordReset(of: partition) }
+        return count
+    }
+
+    /// Empties the partitions that a topology resets, and returns them (rule M7).
+    ///
+    /// - Parameter old: The previous topology; nil for the first one of this boot.
+    package func applyResets(
+        of new: Topology, after old: Topology?, _ context: NodeContext
+    ) -> [Partition] {
+        let resets = new.rebalance.resets.filter { partition, limit in
+            old.map { $0.rebalance.resets[partition] != limit }
+                ?? (horizons[partition].stable < limit)
+        }.sorted { $0.key < $1.key }
+        for (partition, limit) in resets {
+            context.clock.advance(limit)
+            reset(partition, upTo: limit)
+            guard old != nil else { continue }
+            // The decision may have been delayed, so that there are versions above the limit.
+            _ = drop(partition)
+            moves.restart(partition)
+        }
+        guard old != nil, !resets.isEmpty else { return [] }
+        endAllPromises(in: PartitionSet(resets.map(\.key)))
+        context.log(.warning, "partitions-reset", ["partitions": .count(resets.count)])
+        return resets.map(\.key)
+    }
+
+    /// Sets a partition's purge horizon as if it were read from a checkpoint. No record changes.
+    func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
+}
+
+/// Background work: expiry, compaction, compression and indexes.
+extension LocalReplica {
+    /// The periodic work.
+    package func tick(_ context: NodeContext) {
+        beginMaintenance(context)
+        context.readReports.send(context)
+        requestRoom(context)
+        continueCompression(after: nil, context)
+        persistence.appendProgress(to: &store, context)
+        partitions.lease.update(context)
+        checkIsolation(context)
+        replyCache.expire(now: context.now.instant)
+    }
+
+    package func beginMaintenance(_ context: NodeContext) {
+        evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
+        let isCurrent = isInSync && !evictionRole.lacksReads(at: context.now.instant)
+        witnessRole.update(isCurrent: isCurrent, store, context)
+        store.restrictDemotion(to: witnessRole.offered)
+        store.use(hugePages: !moves.isUnderLoad)
+        maintenance.beginCycle(&store, context)
+        searchDemand.tick(at: context.now.instant)
+        guard context.configuration.indexesForGrep else { return }
+        store.tickIndexing(isSearched: searchDemand.hasEarnedIndexes)
+    }
+
+    package func continueMaintenance(_ context: NodeContext) {
+        maintenance.runSlice(&store, context)
+    }
+
+    /// Applies the result of a compression job, if there is one, and starts the next.
+    package func continueCompression(after job: CompressionJob.Result?, _ context: NodeContext) {
+        maintenance.compress(after: job, &store, context)
+    }
+
+    /// Compresses for writes to come, unless eviction can make room for them.
+    package func compress(toFit size: Int) {
+        if !store.isEvicting || size > store.room { store.compress(toFit: size) }
+    }
+
+    package func compactForLogSpace(minDeadBytes: Int) {
+        store.compactForLogSpace(minDeadBytes: minDeadBytes)
+    }
+
+    func beginFullCompaction() -> Bool { store.beginFullCompaction() }
+
+    package func endFullCompaction() -> Int { store.endFullCompaction() }
+
+    package func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) {
+        _ = store.attach(index, to: job)
+    }
+
+    package func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
+
+    /// The fraction of the memory limit that the store yields in one step. It is less than the
+    /// distance between the soft and the hard threshold of eviction.
+    private static let yieldStepDivisor = 256
+
+    /// Moves `RecordStore.yieldedBytes` towards a target, in steps that eviction can follow. The store
+    /// keeps at least half of its limit.
+    package func yield(_ bytes: Int, of limit: Int) {
+        store.yieldedBytes = min(
+            bytes, limit / 2, store.yieldedBytes + limit / Self.yieldStepDivisor)
+    }
+
+    package func setDigestSecret(_ secret: SipHash.Key) { store.setDigestSecret(secret) }
+
+    package var keyChanges: KeyChangeBuffer {
+        get { store.keyChanges }
+        _modify { yield &store.keyChanges }
+    }
+
+    func takeChangedCollections() -> [GrepvineKey] { store.takeChangedCollections() }
+}
+
+/// Eviction and witnesses. An owner that evicts notifies the others (rule E1). Following a notice is
+/// always safe, because a replica remembers the versions that it has evicted.
 extension LocalReplica {
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
     /// owner.
@@ -1189,7 +1020,7 @@ extension LocalReplica {
                     // Owners often evict the same value at once, and keep the latest tombstone.
                     let stored = store.find(key, hash)
                     if stored?.version != version || stored?.expiry.map({ $0 < expiry }) != false {
-                        merge(evictionOf: key, version, at: expiry, context)
+                        mergeEviction(of: key, version, at: expiry, context)
                     }
                 } else {
                     evict(key, hash, upTo: version)
@@ -1199,67 +1030,119 @@ extension LocalReplica {
         }
         return true
     }
-}
 
-extension NodeContext {
-    /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
-    /// through anti-entropy.
-    func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
-        guard !notices.isEmpty else { return }
-        _ = send(.evict, nextID(), notices, to: owner)
-    }
-}
-
-extension NodeConfiguration {
-    /// Returns the empty store of a node that starts with this topology.
-    package func makeStore(in topology: Topology?, spills: Bool, seed: UInt64) -> RecordStore {
-        var settings = StoreConfiguration(
-            memoryLimit: limits.maxMemory,
-            evicts: limits.eviction != .noeviction, spills: spills,
-            evictionHistorySize: limits.evictionHistorySize,
-            seed: seed)
-        settings.evictsOnlyExpiring = settings.evicts && limits.eviction == .volatileS3fifo
-        settings.reservesSearchIndexes = indexesForGrep
-        if let total = limits.maxTotalMemory, let limit = limits.maxMemory {
-            settings.maxExcess = MemoryAllowance.storeExcess(of: total - limit)
-        }
-        settings.compression = limits.valueCompression.mode
-        if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
-        if let length = limits.minWitnessLength { settings.minWitnessLength = length }
-        var store = RecordStore(configuration: settings)
-        if let topology { store.setDigestSecret(topology.settings.digestSecret) }
-        // Eviction affects the other owners, so it waits until their settings are known.
-        if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {
-            store.setEvictionMode(.paused)
-        }
-        return store
-    }
-}
-
-/// Recovery from corrupt records.
-extension LocalReplica {
-    /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,
-    /// the partition counts towards no quorum (rule R5).
-    func markDataLost(_ partition: Partition, _ context: NodeContext) {
-        partitions.beginRecovery(of: partition)
-        moves.restart(partition)
-        context.emit(.dataLost)
+    /// Evicts a key that another owner has evicted.
+    func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion) {
+        _ = store.evictRecord(of: key, hash, upTo: version)
     }
 
-    /// Starts the recovery of partitions from which corrupt records were dropped.
-    func recover(_ corrupt: [Partition], _ context: NodeContext) {
-        context.metrics.antiEntropy.corruptRecords += UInt64(corrupt.count)
-        for partition in corrupt {
-            context.log(.error, "record-corrupt", ["partition": .count(partition.number)])
-            context.markDirty(partition)
-            markDataLost(partition, context)
+    /// Merges the tombstone of an eviction under `volatile-s3fifo`.
+    @discardableResult
+    func mergeEviction(
+        of key: UnsafeRawBufferPointer, _ version: GrepvineVersion, at time: GrepvineTime,
+        _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
+        var tombstone = Record.tombstone(GrepvineKey(Array(key)), version)
+        tombstone.expiry = time
+        return mergeEncoded(tombstone.encoded(), expected: nil, context)
+    }
+
+    func evictCollection(_ key: GrepvineKey) { store.evictCollection(key) }
+
+    /// Evicts for another owner, which may not decide evictions itself.
+    package func makeRoom(_ request: RoomRequestMessage, for peer: NodeID, _ context: NodeContext) {
+        guard let topology = context.topology, !evictionRole.isDeferring,
+            !topology.partitions(sharedBy: context.id, and: peer).isEmpty
+        else { return }
+        let count = topology.partitions(ownedBy: context.id).count
+        store.makeRoom(request.bytesToEvict(usedBytes: store.usedBytes, partitions: count))
+    }
+
+    /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
+    /// and ready before its next tick.
+    package func resumeEviction(_ context: NodeContext) {
+        guard store.evictionMode == .paused, context.evicts,
+            SettingsComparison(context)?.allowsEviction == true
+        else { return }
+        beginMaintenance(context)
+    }
+
+    /// Leaves evictions to the other owners until this replica has caught up (rule E2).
+    func recordAbsence(_ context: NodeContext) {
+        evictionRole.recordAbsence(&store, context)
+    }
+
+    /// Merges the eviction history of another owner.
+    ///
+    /// - Parameter keyHashes: the keys of the other owner; nil if they are the same as here.
+    func mergeEvictionHistory(
+        _ evictions: EvictionList, of partition: Partition, holding keyHashes: Set<UInt64>?
+    ) {
+        store.mergeEvictionHistory(
+            of: partition, floor: evictions.floor, evictions.entries, holding: keyHashes)
+    }
+
+    func forgetEvictions(of partition: Partition) {
+        store.resetEvictionHistory(of: partition)
+    }
+
+    func allowDemotion(in partitions: PartitionSet, upTo mark: DemotionMark) {
+        store.allowDemotion(in: partitions, upTo: mark)
+    }
+
+    /// Stores another owner's value in place of its witness. Returns false if there is no room.
+    func restoreValue(_ value: RecordView, _ context: NodeContext) -> Bool {
+        let hash = store.hash(of: value)
+        guard store.witness(of: value.key, hash)?.version == value.version else { return true }
+        guard store.restore(value, hash: hash) else {
+            evictionRole.recordOverflow(of: hash.partition)
+            return false
         }
+        context.metrics.restoredValues += 1
+        return true
+    }
+
+    /// Evicts a witness whose value no owner has, and notifies the other owners.
+    func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion, _ context: NodeContext) {
+        invariant(
+            context.isHolder(of: Partition(of: key)), rule: "E6",
+            "only the holder evicts a witness for lack of its value")
+        if store.evictWitness(key, version) { context.metrics.lostValues += 1 }
     }
 }
 
 /// Detects that this replica may have missed writes, and that it has caught up (rule G2).
 extension LocalReplica {
+    /// The time after which a node that was paused or cut off counts as absent. It then leaves
+    /// evictions to the other owners, which have seen the reads that it has missed.
     private static let maxSilence = Duration.seconds(1)
+    /// The shortest pause that counts. A node that is not paused wakes every 100 ms.
+    private static let minPauseMilliseconds: Int64 = 150
+
+    /// Records that the partition may lack acknowledged writes.
+    ///
+    /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
+    func markBehind(_ partition: Partition, delay: Duration = .zero, _ context: NodeContext) {
+        // No write is acknowledged without a sole owner, and no comparison could clear its mark.
+        guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
+        partitions.missed.markBehind(partition, before: context.now.instant + delay)
+    }
+
+    /// Records that this replica has everything that `owner` had in these partitions at `instant`.
+    /// A write at QUORUM or ALL is on a majority, so a partition has caught up once RF − W other
+    /// owners (at least one) have matched. Writes at ONE may still be missing.
+    func recordMatch(
+        _ partitions: some Sequence<Partition>, by owner: NodeID, at instant: Instant,
+        _ context: NodeContext
+    ) {
+        guard self.partitions.behindCount > 0, let topology = context.topology,
+            context.gossip.member(owner)?.metadata.recovering == 0
+        else { return }
+        for partition in partitions {
+            let needed = max(1, topology.maxStaleOwners(of: partition))
+            self.partitions.missed.recordMatch(partition, by: owner, at: instant, needed: needed)
+        }
+    }
 
     /// Advances the node's current time to `next`. A node wakes ten times a second, so a jump that
     /// is long enough for peers to retry their requests means that the process was paused and may
@@ -1269,7 +1152,8 @@ extension LocalReplica {
         let pause = next.instant - context.now.instant
         context.advance(to: next)
         store.keyChanges.journal?.now = next.wall
-        guard pause.wholeMilliseconds >= 150, pause >= min(Self.maxSilence, context.timeouts.retry)
+        guard pause.wholeMilliseconds >= Self.minPauseMilliseconds,
+            pause >= min(Self.maxSilence, context.timeouts.retry)
         else { return }
         partitions.lease.update(context)
         markAllBehind(context)
@@ -1315,29 +1199,176 @@ extension LocalReplica {
             })
         return unreachable.count >= majority ? unreachable : []
     }
+}
 
-    /// Records that the partition may lack acknowledged writes.
-    ///
-    /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
-    func markBehind(_ partition: Partition, delay: Duration = .zero, _ context: NodeContext) {
-        // No write is acknowledged without a sole owner, and no comparison could clear its mark.
-        guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
-        partitions.missed.markBehind(partition, before: context.now.instant + delay)
+/// Persistence.
+extension LocalReplica {
+    /// Passes on the bytes that were appended to the log since the last call.
+    package func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
+        persistence.appendChanges(of: &horizons, to: &store)
+        store.drainUnpersisted(body)
     }
 
-    /// Records that this replica has everything that `owner` had in these partitions at `instant`.
-    /// A write at QUORUM or ALL is on a majority, so a partition has caught up once RF − W other
-    /// owners (at least one) have matched. Writes at ONE may still be missing.
-    func recordMatch(
-        _ partitions: some Sequence<Partition>, by owner: NodeID, at instant: Instant,
+    package func recordSync(upTo position: LogPosition) {
+        store.recordSync(upTo: position)
+    }
+
+    func requestCheckpoint() -> UInt64 { persistence.requestCheckpoint() }
+
+    /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
+    package func makeCheckpoint(
         _ context: NodeContext
-    ) {
-        guard self.partitions.behindCount > 0, let topology = context.topology,
-            context.gossip.member(owner)?.metadata.recovering == 0
-        else { return }
-        for partition in partitions {
-            let needed = max(1, topology.maxStaleOwners(of: partition))
-            self.partitions.missed.recordMatch(partition, by: owner, at: instant, needed: needed)
+    ) -> (checkpoint: Checkpoint, freed: [UInt64]) {
+        let isComplete = isComplete(context)
+        let checkpoint = persistence.takeCheckpoint(
+            of: store, horizons, promises, isComplete: isComplete, context)
+        return (checkpoint, store.takeFreed())
+    }
+
+    package func checkpointWasWritten(_ metadataSequence: UInt64, _ context: NodeContext) {
+        persistence.checkpointWasWritten(metadataSequence, context)
+    }
+
+    /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
+    package func restoreLog(_ persisted: PersistedLogContents, _ context: NodeContext) {
+        persistence.restore(persisted, &store, &horizons, &promises, context)
+        if !persisted.segments.isEmpty { partitions.waitForTime() }
+    }
+
+    var withheld: WithheldRecords {
+        get { persistence.withheld }
+        _modify { yield &persistence.withheld }
+    }
+
+    /// Merges a record that was withheld, or its replacement. Returns false if the store is full.
+    func mergeSettled(_ record: Record) -> Bool {
+        let outcome = record.encoded().withUnsafeBytes { bytes in
+            let view = RecordView(start: bytes.baseAddress!)
+            return store.merge(view, hash: store.hash(of: view), isCopy: true, admission: .repair)
         }
+        if case .overloaded = outcome { return false } else { return true }
+    }
+
+    func setLacksHistory(_ lacksHistory: Bool) { persistence.lacksHistory = lacksHistory }
+
+    /// Starts two histories that other nodes may query: the versions that were overwritten here,
+    /// and the replies to forwarded atomic commands. Both are incomplete for timestamps up to
+    /// `start`.
+    func startHistory(after start: HybridTimestamp) {
+        store.enableVersionHistory(after: start)
+        replyCache.begin(after: start)
+    }
+
+    /// Drops all records, for a node that restarts under another id. Returns the files that the new
+    /// replica must delete, and the first serial number that it may use.
+    package func retire() -> (freed: [UInt64], next: UInt64) {
+        store.removeAll()
+        return (store.takeFreed(), store.nextSerial)
+    }
+
+    package func inheritFiles(_ retired: (freed: [UInt64], next: UInt64)) {
+        store.inheritLog(freed: retired.freed, next: retired.next)
+    }
+}
+
+/// Corrupt records.
+extension LocalReplica {
+    /// Returns a key's record, loading its value from disk if necessary. A corrupt record is
+    /// dropped and reported as nil, and its partition is recovered from the other owners.
+    func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext)
+        -> RecordView?
+    {
+        if let record = store.load(key, hash) { return record }
+        if store.hasCorruptRecords { recover(store.takeCorruptPartitions(), context) }
+        return nil
+    }
+
+    /// Drops corrupt records and starts recovering their partitions from the other owners.
+    func dropCorrupt(_ corrupt: [GrepvineKey], _ context: NodeContext) {
+        guard !corrupt.isEmpty else { return }
+        for key in corrupt { store.dropCorrupt(key) }
+        recover(store.takeCorruptPartitions(), context)
+    }
+
+    /// Salvages an on-disk segment in which corruption was found, and recovers the affected
+    /// partitions.
+    package func salvage(_ serial: UInt64, _ context: NodeContext) {
+        store.salvage(serial: serial)
+        recover(store.takeCorruptPartitions(), context)
+    }
+
+    /// Verifies every record of a partition. If one was corrupt, the caller must call
+    /// `markDataLost`.
+    func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
+
+    /// Starts the recovery of partitions from which corrupt records were dropped.
+    func recover(_ corrupt: [Partition], _ context: NodeContext) {
+        context.metrics.antiEntropy.corruptRecords += UInt64(corrupt.count)
+        for partition in corrupt {
+            context.log(.error, "record-corrupt", ["partition": .count(partition.number)])
+            context.markDirty(partition)
+            markDataLost(partition, context)
+        }
+    }
+
+    /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,
+    /// the partition counts towards no quorum (rule R5).
+    func markDataLost(_ partition: Partition, _ context: NodeContext) {
+        partitions.beginRecovery(of: partition)
+        moves.restart(partition)
+        context.emit(.dataLost)
+    }
+}
+
+/// Planted bugs, which break the invariants so that the simulator can show that it finds them.
+extension LocalReplica {
+    func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
+        removeTombstones(of: partition, upTo: limit)
+    }
+
+    func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
+        record.key.bytes.withUnsafeBytes { _ = store.remove($0, hash, ifVersion: record.version) }
+    }
+
+    /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
+    private static func corruptValue(_ record: inout [UInt8]) {
+        let value = record.withUnsafeBytes { RecordView(start: $0.baseAddress!).valueStart }
+        guard let end = record.lastIndex(of: UInt8(ascii: "\n")), end > value else { return }
+        record[end - 1] ^= 1
+    }
+}
+
+extension NodeContext {
+    /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
+    /// through anti-entropy.
+    func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
+        guard !notices.isEmpty else { return }
+        _ = send(.evict, nextID(), notices, to: owner)
+    }
+}
+
+extension NodeConfiguration {
+    /// Returns the empty store of a node that starts with this topology.
+    package func makeStore(in topology: Topology?, spills: Bool, seed: UInt64) -> RecordStore {
+        var settings = StoreConfiguration(
+            memoryLimit: limits.maxMemory,
+            evicts: limits.eviction != .noeviction, spills: spills,
+            evictionHistorySize: limits.evictionHistorySize,
+            seed: seed)
+        settings.evictsOnlyExpiring = settings.evicts && limits.eviction == .volatileS3fifo
+        settings.reservesSearchIndexes = indexesForGrep
+        if let total = limits.maxTotalMemory, let limit = limits.maxMemory {
+            settings.maxExcess = MemoryAllowance.storeExcess(of: total - limit)
+        }
+        settings.compression = limits.valueCompression.mode
+        if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
+        if let length = limits.minWitnessLength { settings.minWitnessLength = length }
+        var store = RecordStore(configuration: settings)
+        if let topology { store.setDigestSecret(topology.settings.digestSecret) }
+        // Eviction affects the other owners, so it waits until their settings are known.
+        if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {
+            store.setEvictionMode(.paused)
+        }
+        return store
     }
 }

@@ -69,8 +69,8 @@ extension LocalReplica {
             if collectingKeyHashes {
                 merged.keyHashes.append(RecordStore.evictionKeyID(of: record.key))
             }
-            merge(
-                copy: record, from: horizons[record.partition], admission: admission, &merged,
+            mergeCopy(
+                record, from: horizons[record.partition], admission: admission, &merged,
                 context)
             remaining = UnsafeRawBufferPointer(rebasing: remaining[record.size...])
         }

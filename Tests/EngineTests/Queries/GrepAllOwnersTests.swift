@@ -19,7 +19,7 @@ struct GrepAllOwnersTests {
         let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 8)
         let record = Record(key: "k", version: version, value: [1]).encoded()
         for test in cluster.nodes where test !== cluster.nodes[index] {
-            _ = test.node.withReplica { $0.merge(record, expected: nil, $1) }
+            _ = test.node.withReplica { $0.mergeEncoded(record, expected: nil, $1) }
         }
         var query = GrepQuery("")
         query.options.inverted = true

@@ -72,7 +72,8 @@ struct GrepMinimumVersionTests {
 
     private static func merge(_ test: TestNode, _ record: Record) {
         #expect(
-            test.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) } == .accepted)
+            test.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
+                == .accepted)
     }
 
     private static func value(_ key: GrepvineKey, _ seconds: Int64) -> Record {

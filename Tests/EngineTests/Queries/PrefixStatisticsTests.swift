@@ -52,7 +52,7 @@ struct PrefixStatisticsTests {
         for number in 0..<count {
             let key = (number.isMultiple(of: 2) ? "a{x}" : "a/y/") + "\(100_000 + number)"
             let record = Record(key: GrepvineKey(key), version: version, value: [1, 2]).encoded()
-            test.change { _ = $0.replica.merge(record, expected: nil, $0.context) }
+            test.change { _ = $0.replica.mergeEncoded(record, expected: nil, $0.context) }
         }
     }
 

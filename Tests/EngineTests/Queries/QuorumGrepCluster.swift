@@ -51,7 +51,7 @@ struct QuorumGrepCluster {
         }
         let bytes = (record ?? .tombstone(key, version)).encoded()
         for index in on {
-            _ = cluster.nodes[index].node.withReplica { $0.merge(bytes, expected: nil, $1) }
+            _ = cluster.nodes[index].node.withReplica { $0.mergeEncoded(bytes, expected: nil, $1) }
         }
     }
 

@@ -37,7 +37,7 @@ struct WitnessGrepTests {
         var merged = RepairMergeResult()
         owner.node.withReplica { replica, context in
             _ = context.clock.observe(record.version.clock, at: context.now.wall)
-            record.withWitness { replica.merge(copy: $0, from: .none, &merged, context) }
+            record.withWitness { replica.mergeCopy($0, from: .none, &merged, context) }
         }
         #expect(merged.accepted == 1)
     }

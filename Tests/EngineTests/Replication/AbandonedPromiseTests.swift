@@ -16,7 +16,7 @@ struct AbandonedPromiseTests {
     private func restore(_ records: [MetadataRecord], on test: TestNode) {
         let checkpoint = Checkpoint(owner: test.node.id, metadataRecords: records.map(\.encoded))
         let log = PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true)
-        test.node.withReplica { $0.restore(log, $1) }
+        test.node.withReplica { $0.restoreLog(log, $1) }
     }
 
     @Test("the records that end a promise round-trip, and need a complete ballot")
@@ -87,7 +87,7 @@ struct AbandonedPromiseTests {
         let record = Record(
             key: location.key, version: Self.ballot, contentType: .commit, value: commit.encoded())
         for test in cluster.nodes {
-            _ = test.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
+            _ = test.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
         }
         func counts() -> [Int] { cluster.nodes.map { $0.node.store.commitRecords.count } }
         cluster.run(for: .seconds(4))

@@ -18,7 +18,7 @@ struct AntiEntropyPacingTests {
             for number in 0..<count {
                 let version = node.context.clock.next(at: node.context.now.wall)
                 let record = Record(key: GrepvineKey("k\(number)"), version: version, value: [1])
-                _ = node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
+                _ = node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
             }
         }
         for test in cluster.nodes.dropFirst() { test.node.antiEntropy.peerStates = [:] }

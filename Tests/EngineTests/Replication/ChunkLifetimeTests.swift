@@ -139,7 +139,7 @@ struct ChunkLifetimeTests {
         let ballot = test.node.context.clock.nextBallot(at: test.now.wall)
         let id = CommitRecord.ID(partition: Partition(of: "k"), index: 1, ballot: ballot)
         let commit = Record(key: id.key, version: ballot, contentType: .commit, value: [1])
-        _ = test.node.withReplica { $0.merge(commit.encoded(), expected: nil, $1) }
+        _ = test.node.withReplica { $0.mergeEncoded(commit.encoded(), expected: nil, $1) }
         try #require(test.record(id.key) != nil)
         #expect(client.complete(["DBSIZE"]) == ":1\r\n")
     }
@@ -211,7 +211,7 @@ struct ChunkLifetimeTests {
             key: InternalKey.chunk(Array("orphan".utf8), of: "k"),
             version: test.node.context.clock.nextBallot(at: test.now.wall), contentType: .chunk,
             value: Array("x\n".utf8))
-        _ = test.node.withReplica { $0.merge(orphan.encoded(), expected: nil, $1) }
+        _ = test.node.withReplica { $0.mergeEncoded(orphan.encoded(), expected: nil, $1) }
         test.advance(.seconds(10))
         #expect(test.chunks == live.count + 1)
         test.advance(.seconds(15))

@@ -165,7 +165,7 @@ struct EvictionRoleTests {
             record.key = GrepvineKey("k\(number)")
             record.encoded().withUnsafeBytes { bytes in
                 let copy = RecordView(start: bytes.baseAddress!)
-                test.node.withReplica { $0.merge(copy: copy, from: .none, &merged, $1) }
+                test.node.withReplica { $0.mergeCopy(copy, from: .none, &merged, $1) }
             }
         }
         #expect(merged.isFull && deferring(in: cluster) == [isIncoming, !isIncoming, false])

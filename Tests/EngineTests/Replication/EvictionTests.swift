@@ -92,7 +92,8 @@ struct EvictionTests {
         #expect(sendEvictionNotice("k", version(-5), from: test.node.id))
         let old = Record(key: "k", version: version(-9), value: [1])
         let new = Record(key: "k", version: version(-4), value: [2])
-        #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, $1) }.isRejection)
+        #expect(
+            test.node.withReplica { $0.mergeEncoded(old.encoded(), expected: nil, $1) }.isRejection)
         let rejected = try #require(copy(old))
         #expect(rejected.accepted == 0 && rejected.isComplete)
         let notice = rejected.evictionNotices.withUnsafeBytes {
@@ -110,12 +111,15 @@ struct EvictionTests {
         let delete = Record.tombstone("k", version(-9))
         #expect(try #require(copy(delete)).accepted == 1)
         #expect(
-            test.node.withReplica { $0.merge(delete.encoded(), expected: nil, $1) }.isRejection)
+            test.node.withReplica { $0.mergeEncoded(delete.encoded(), expected: nil, $1) }
+                .isRejection)
         let later = Record.tombstone("k", version(-2))
         #expect(
-            test.node.withReplica { $0.merge(later.encoded(), expected: nil, $1) } == .accepted)
+            test.node.withReplica { $0.mergeEncoded(later.encoded(), expected: nil, $1) }
+                == .accepted)
         #expect(
-            test.node.withReplica { $0.merge(later.encoded(), expected: nil, $1) } == .accepted)
+            test.node.withReplica { $0.mergeEncoded(later.encoded(), expected: nil, $1) }
+                == .accepted)
     }
 
     @Test("a read reports the stable point once it passes the evicted version (E1, T4)")

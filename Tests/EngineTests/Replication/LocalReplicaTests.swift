@@ -42,7 +42,7 @@ struct LocalReplicaTests {
     private func write(at seconds: Int64) -> WriteCoordinator.Reply {
         let version = GrepvineVersion(clock: clock(seconds), origin: 1)
         let record = Record(key: "k", version: version, value: [1]).encoded()
-        return test.node.withReplica { $0.merge(record, expected: nil, $1) }
+        return test.node.withReplica { $0.mergeEncoded(record, expected: nil, $1) }
     }
 
     @Test("a partition is not owned once the topology omits the node")
@@ -73,7 +73,7 @@ struct LocalReplicaTests {
         ).encoded()
         for (owners, expected) in [([0], PartitionState.inSync), ([0, 1, 2], .catchingUp)] {
             adopt(owners: owners.map(UInt16.init), on: test)
-            let reply = test.node.withReplica { $0.merge(record, expected: nil, $1) }
+            let reply = test.node.withReplica { $0.mergeEncoded(record, expected: nil, $1) }
             let state = test.node.replica.state(of: partition, test.node.context)
             #expect(reply == .overloaded)
             #expect(state == expected)

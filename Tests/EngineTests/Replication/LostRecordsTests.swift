@@ -123,7 +123,7 @@ struct LostRecordsTests {
             log.mayLackUnsyncedRecords = false
             node = Self.node(log, owners: 2)
         }
-        if isChunkFound { _ = node.replica.mergeAsSoleOwner(batch: [Self.history[2]], [], .repair) }
+        if isChunkFound { _ = node.replica.mergeBatchAsSoleOwner([Self.history[2]], [], .repair) }
         Self.finishRecovery(node)
         let recovered = Self.list(node)
         #expect(recovered == (isChunkFound ? "2ab" : "1a"))

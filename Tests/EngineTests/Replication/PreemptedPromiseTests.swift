@@ -22,7 +22,7 @@ struct PreemptedPromiseTests {
 
     private func accept(_ record: Record, at index: Int) -> WriteCoordinator.Reply {
         cluster.nodes[index].node.withReplica { replica, context in
-            replica.merge(record.encoded(), expected: nil, ballot: record.version, context)
+            replica.mergeEncoded(record.encoded(), expected: nil, ballot: record.version, context)
         }
     }
 
@@ -122,7 +122,7 @@ struct PreemptedPromiseTests {
         let restored = TestNode().node.withReplica { replica, context in
             var checkpoint = checkpoint
             checkpoint.owner = context.id
-            replica.restore(
+            replica.restoreLog(
                 PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true), context
             )
             return replica.promises.provisionalKeys
@@ -144,7 +144,7 @@ struct PreemptedPromiseTests {
         let checkpoint = Checkpoint(owner: restarted.node.id, metadataRecords: [logged])
         let log = PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true)
         let wasStored = restarted.node.withReplica { replica, context in
-            replica.restore(log, context)
+            replica.restoreLog(log, context)
             replica.startHistoryAfterRestart(context)
             return replica.store.wasStored(earlier)
         }

@@ -100,7 +100,7 @@ struct ReplyCacheTests {
         cluster.advance(.milliseconds(600))
         let reply = cluster.nodes[0].node.withReplica { replica, context in
             let newer = Record(key: key, version: context.clock.next(at: context.now.wall))
-            let plain = replica.merge(newer.encoded(), expected: nil, context)
+            let plain = replica.mergeEncoded(newer.encoded(), expected: nil, context)
             #expect(plain == .accepted)
             var replies = ByteWriter()
             ForwardedReplyCodec.write([1], to: Self.id(1), in: &replies)

@@ -75,7 +75,7 @@ struct RetryTests {
         let ahead = GrepvineVersion(
             clock: HybridTimestamp(TestNode.start + .milliseconds(400)), origin: 9)
         let record = Record(key: "k", version: ahead, value: [1])
-        _ = test.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
+        _ = test.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
         _ = set([2], .after(.seconds(5)), retrying: nil)
         guard case .entry(let entry?)? = send(.get("k", .quorum)) else {
             Issue.record("\(test.effects)")

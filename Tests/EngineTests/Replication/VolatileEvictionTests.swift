@@ -105,7 +105,7 @@ struct VolatileEvictionTests {
     }
 
     private func merge(_ record: Record, into node: Node) -> WriteCoordinator.Reply {
-        node.replica.merge(record.encoded(), expected: nil, node.context)
+        node.replica.mergeEncoded(record.encoded(), expected: nil, node.context)
     }
 
     @Test("all owners follow the eviction of a value below the purge horizon, and keep it (T4)")

@@ -37,7 +37,7 @@ struct WitnessTests {
         replica.removeWithoutTombstone(stored.record, replica.store.hash(of: stored))
         bytes.withUnsafeBytes {
             var merged = RepairMergeResult()
-            replica.merge(copy: RecordView(start: $0.baseAddress!), from: .none, &merged, context)
+            replica.mergeCopy(RecordView(start: $0.baseAddress!), from: .none, &merged, context)
         }
     }
 

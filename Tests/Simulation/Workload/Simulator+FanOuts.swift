@@ -173,7 +173,7 @@ extension Simulator {
         guard let id = fanOut.read?.owners[index] else {
             return handleWriteReply(.lost, of: fanOut, at: index)
         }
-        if let step = fanOut.read?.receive(.unreachable, from: id) { proceed(fanOut, step) }
+        if let step = fanOut.read?.receiveFailure(.unreachable, from: id) { proceed(fanOut, step) }
     }
 
     private func handleOwnerTimeout(call: Int) {

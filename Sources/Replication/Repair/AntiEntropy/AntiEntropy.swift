@@ -947,7 +947,7 @@ extension AntiEntropy {
             return finishIfDone(id, context, replica)
         case .first(let entryIDs, let horizons):
             // Adopt the peer's purge horizons before reading any records from the store.
-            replica.adoptHorizon(horizons, context)
+            replica.adoptHorizons(horizons, context)
             snapshots[id]?.setRequested(entryIDs)
         case .next: break
         }
@@ -1018,7 +1018,7 @@ extension AntiEntropy {
         guard let topology = context.topology,
             fetch.partitions.elements.allSatisfy({ topology.isOwner(peer, of: $0) })
         else { return endFetch(id, context, replica) }
-        replica.adoptHorizon(message.horizons, context)
+        replica.adoptHorizons(message.horizons, context)
         let admission = replica.admission(ofRepairs: records.count)
         guard
             let merged = replica.mergeCopies(

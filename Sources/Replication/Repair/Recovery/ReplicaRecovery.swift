@@ -201,7 +201,7 @@ extension ReplicaRecovery {
         prepareStore(for: new, after: old, changed: changed, context, replica)
         replica.partitions.adopt(new, as: context.id, copied: replica.moves.copied)
         replica.moves.adopt(new, after: old, context)
-        replica.endPromises(in: PartitionSet(Partition.all.filter { !context.isOwner(of: $0) }))
+        replica.endAllPromises(in: PartitionSet(Partition.all.filter { !context.isOwner(of: $0) }))
         var cancelled = wasLearning
         cancelled.subtract(replica.moves.learning)
         cancelled.formUnion(changed)

@@ -88,7 +88,7 @@ final class JournalReader {
             key: key, version: GrepvineVersion(clock: clock, origin: 8),
             kind: value == nil ? .tombstone : .value, expiry: expiry,
             value: Array((value ?? "").utf8))
-        _ = owner.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
+        _ = owner.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
         return record.version
     }
 

@@ -116,7 +116,7 @@ final class FeedCluster {
         let record = Record(key: GrepvineKey(key), version: version, value: Array(value.utf8))
             .encoded()
         for index in indexes {
-            _ = nodes[index].node.withReplica { $0.merge(record, expected: nil, $1) }
+            _ = nodes[index].node.withReplica { $0.mergeEncoded(record, expected: nil, $1) }
         }
     }
 

@@ -55,7 +55,7 @@ struct FeedFaultTests {
         let copy = Record(
             key: "a", version: stored.version, kind: .tombstone, expiry: stored.expiry,
             contentType: stored.contentType)
-        _ = feed.nodes[2].node.withReplica { $0.merge(copy.encoded(), expected: nil, $1) }
+        _ = feed.nodes[2].node.withReplica { $0.mergeEncoded(copy.encoded(), expected: nil, $1) }
         feed.reconnect(2)
         let resumed = feed.open(.cursor(cursor), at: coordinator) { $0.includesExpiries = true }
         #expect(resumed.lines == ["expire a"] && resumed.isCaughtUp)

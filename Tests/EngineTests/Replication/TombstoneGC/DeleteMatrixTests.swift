@@ -37,7 +37,7 @@ private final class Owner {
 
     /// Merges `record` as a possibly delayed write from another coordinator.
     func write(_ record: Record) -> WriteCoordinator.Reply {
-        test.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
+        test.node.withReplica { $0.mergeEncoded(record.encoded(), expected: nil, $1) }
     }
 
     /// Merges `record` as a copy from an owner with the given purge horizon.

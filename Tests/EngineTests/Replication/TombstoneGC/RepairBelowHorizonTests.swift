@@ -19,7 +19,7 @@ struct RepairBelowHorizonTests {
         let version = cluster.nodes[1].node.withReplica { replica, context in
             let version = context.clock.next(at: context.now.wall)
             let record = Record(key: key, version: version, value: Array("new".utf8))
-            _ = replica.merge(record.encoded(), expected: nil, context)
+            _ = replica.mergeEncoded(record.encoded(), expected: nil, context)
             return version
         }
         for test in cluster.nodes {
