@@ -36,7 +36,9 @@ struct ExtremeArgumentTests {
         }
     }
 
-    @Test("no duration in a call ends the process", .long, arguments: durations.indices)
+    @Test(
+        "no duration in a call ends the process or makes the client unusable", .long,
+        arguments: durations.indices)
     func calls(_ index: Int) async throws {
         let time = Self.durations[index]
         try await withSingleNode { client in
@@ -68,6 +70,7 @@ struct ExtremeArgumentTests {
                 for try await _ in client.strings.follow(query, retryFor: time) { break }
             }
             try await client.strings.set("f", "v")
+            #expect(try await client.strings.get("f") == "v")
         }
     }
 

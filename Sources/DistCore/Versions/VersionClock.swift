@@ -4,6 +4,9 @@ package final class VersionClock {
     package private(set) var origin: UInt64
     /// The highest timestamp generated or observed.
     package private(set) var latest = HybridTimestamp(rawValue: 0)
+    /// The timestamp of the last generated version. It is kept apart from `latest`, which other
+    /// methods change too, and only an assertion reads it.
+    private var generated = HybridTimestamp(rawValue: 0)
 
     /// How far a received timestamp may be ahead of both local time and the highest known timestamp
     /// (rule V3).
@@ -19,9 +22,9 @@ package final class VersionClock {
 
     /// Returns a version above all that this clock has generated or observed.
     package func next(at wall: GrepvineTime) -> GrepvineVersion {
-        let previous = latest
         latest = max(HybridTimestamp(wall), HybridTimestamp(rawValue: latest.rawValue + 1))
-        invariant(latest > previous, rule: "V1", "the timestamp \(latest) follows \(previous)")
+        invariant(latest > generated, rule: "V1", "the timestamp \(latest) follows \(generated)")
+        generated = latest
         invariant(origin & 1 == 0, rule: "V2", "the origin \(origin) is that of ballots")
         return GrepvineVersion(clock: latest, origin: origin)
     }

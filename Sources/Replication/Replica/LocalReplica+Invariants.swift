@@ -14,7 +14,14 @@ extension LocalReplica {
         let partition = hash.partition
         let before = store.find(record.key, hash)?.version
         let digest = store.digest(of: partition)
+        let isOwner = context.isOwner(of: partition)
         let reply = merge()
+        if !isOwner {
+            let epoch = context.topology?.epoch ?? 0
+            invariant(
+                reply == .notOwner(epoch: epoch), rule: "P4",
+                "\(partition) is not owned in epoch \(epoch), but a write gets the reply \(reply)")
+        }
         let after = store.find(record.key, hash)?.version
         let isBelowHorizon = version.clock <= horizons[partition].limit
         if after == version, before != version {

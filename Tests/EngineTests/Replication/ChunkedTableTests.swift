@@ -169,7 +169,7 @@ struct ChunkedTableTests {
         #expect(client.test.chunks == 0)
     }
 
-    @Test("commands do not crash on a corrupt chunked value")
+    @Test("commands on a corrupt chunked value reply or fail, and reads leave it unchanged")
     func hostileRecords() {
         var random = SeededGenerator(seed: 5)
         let records = [
@@ -200,7 +200,8 @@ struct ChunkedTableTests {
             ),
         ]
         let stream = "\t2\t1\n\ta.0-1\t3\t20\t1-1\n\tb.1-2\t4\t30\t5-1\n@gone\t1\n9-1\ta\n"
-        var replies = 0
+        var errors = 0
+        var successes = 0
         for round in 0..<8000 {
             var bytes = Array((round % 4 == 3 ? stream : records[round / 16 % 3]).utf8)
             for _ in 0..<(round / 4 % 4) {
@@ -220,14 +221,19 @@ struct ChunkedTableTests {
                 chunks[name] = Array(texts.randomElement(using: &random)!.utf8)
             }
             value?.chunks = ChunkCache(chunks)
+            var mayHaveChanged = false
             for _ in 0..<4 {
                 let arguments = commands.randomElement(using: &random)!.map { Array($0.utf8) }
-                _ = AtomicCommand(arguments).apply(
+                let command = AtomicCommand(arguments)
+                let reply = command.apply(
                     to: &value, .init(now: .init(milliseconds: 9), maxValueSize: 1 << 20))
-                replies += 1
+                if case .error = reply { errors += 1 } else { successes += 1 }
+                if command.mayWrite { mayHaveChanged = true }
+                if !mayHaveChanged { #expect(value?.bytes == bytes, "round \(round)") }
             }
         }
-        #expect(replies == 32_000)
+        #expect(errors > 0, "some corruption is detected")
+        #expect(successes > 0, "some values are valid enough to reach the commands")
     }
 
     @Test(

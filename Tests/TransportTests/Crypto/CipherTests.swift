@@ -132,7 +132,16 @@ struct KeyringEnvelopeTests {
             let bytes = Array(bytes)
             if let change = KeyringChangePayload(bytes[...]) { #expect(change.encoded == bytes) }
             if let content = KeyringMaterial(bytes[...]) { #expect(content.encoded == bytes) }
-            if let state = KeyringEnvelope.key(of: bytes) { #expect(state.rawValue <= .max) }
+            // The smallest envelope has a key ID, a nonce and a tag.
+            let minSize = 4 + AuthenticatedCipher.nonceSize + AuthenticatedCipher.tagSize
+            guard let id = KeyringEnvelope.key(of: bytes) else {
+                #expect(bytes.count < minSize)
+                return
+            }
+            var writer = ByteWriter()
+            writer.write(id.rawValue)
+            #expect(bytes.count >= minSize)
+            #expect(writer.bytes == Array(bytes.prefix(4)))
         }
     }
 

@@ -939,9 +939,17 @@ extension ChangeStream {
         let rule = InspectionRule(countsExpiry: countsExpiry, now: context.now.wall)
         for (candidate, replies) in zip(round.candidates, round.replies) {
             costlyInvariant(
-                candidate.stage == .inspecting, rule: "F3",
+                candidate.stage == .inspecting,
                 "a candidate became \(candidate.stage) before its owners had replied")
-            switch rule.verdict(on: candidate.state, replies, intersection: startIntersection) {
+            let verdict = rule.verdict(
+                on: candidate.state, replies, intersection: startIntersection)
+            if verdict == .drop {
+                costlyInvariant(
+                    InspectionRule.mayDrop(
+                        candidate.state, replies, intersection: startIntersection),
+                    rule: "F3", "\(candidate.state.version) is dropped, but the reader may lack it")
+            }
+            switch verdict {
             case .deliver: prepare(candidate, context)
             case .superseded(let state) where query.grep == nil:
                 candidate.state = state

@@ -41,6 +41,23 @@ struct InspectionRule {
         return isLive && isPurged ? .drop : .deliver
     }
 
+    /// Whether the replies meet a necessary condition for dropping the state. It is for assertions,
+    /// and so shares no code with `verdict`.
+    static func mayDrop(_ state: ChangedState, _ replies: [Reply], intersection: Int) -> Bool {
+        var ownersAtStart = 0
+        for reply in replies {
+            let item = reply.item
+            if state.kind == .set, state.version.clock <= item.stablePoint { return true }
+            guard let stored = item.state, stored.version >= state.version, !item.isUnread else {
+                continue
+            }
+            if item.wasJournaled || item.wasExpiryJournaled { return true }
+            if state.kind == .expire, stored.version == state.version { continue }
+            if reply.source?.isFromStart == true { ownersAtStart += 1 }
+        }
+        return ownersAtStart >= intersection
+    }
+
     private func rank(_ state: ChangedState) -> StateRank {
         StateRank(state, countsExpiry: countsExpiry)
     }

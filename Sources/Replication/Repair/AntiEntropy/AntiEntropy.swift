@@ -756,6 +756,11 @@ extension AntiEntropy {
         case .list(let entryIDs):
             let entries = snapshots[id]?.entries.map(\.name) ?? []
             let difference = ReconciliationEncoding.difference(entries, entryIDs.sorted())
+            // The exception is for two local records whose IDs collide.
+            costlyInvariant(
+                Set(entryIDs).isDisjoint(with: difference.ours)
+                    || Set(entries).count < entries.count,
+                rule: "A2", "the peer is offered a record that it has listed")
             startTransfer(id, ours: difference.ours, theirs: difference.theirs, context, replica)
         case .symbols(let symbols, let first, _):
             guard Int(first) == decoder.count, !symbols.isEmpty else { return }
@@ -949,6 +954,9 @@ extension AntiEntropy {
             // Adopt the peer's purge horizons before reading any records from the store.
             replica.adoptHorizons(horizons, context)
             snapshots[id]?.setRequested(entryIDs)
+            costlyInvariant(
+                Set(entryIDs).isSuperset(of: snapshots[id]?.requested.map(\.name) ?? []),
+                rule: "A2", "the peer is sent a record that it has not requested")
         case .next: break
         }
         guard snapshots[id] != nil else {
