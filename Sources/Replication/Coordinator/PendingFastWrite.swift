@@ -20,7 +20,8 @@ package struct PendingFastWrite {
     /// This node's bit in `holders`, the bit set of replicas that have stored the record; 0 if this
     /// node does not own the key.
     let localBit: UInt16
-    /// Whether the write is a Redis SET, whose reply can go through `FastPathReplies`.
+    /// Whether the write is a Redis SET or an ingested document, whose reply can go through
+    /// `ClientReplies.add` without a `Response`.
     let usesFastReply: Bool
     /// The replicas that have stored the record, one bit per position in the owner list.
     private(set) var holders: UInt16 = 0

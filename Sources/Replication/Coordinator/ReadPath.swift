@@ -36,14 +36,14 @@ package struct ReadPath: ~Copyable {
 
     /// Maximum size of a value that is sent in a batch, in bytes.
     static let maxFastPathValueSize = 64 << 10
-    /// The fast path may hold this fraction of the pending operations. The rest is for the general
-    /// path, so that all reads can fall back at once.
+    /// The fast path holds at most `maxPendingOperations` divided by this. Further reads take the
+    /// general path, which has a limit of its own and can refuse them (rule W6).
     private static let fastPathOperationsDivisor = 4
     /// The lower bound of `valueSizeEstimate`. A value of this size costs less to send in a batch
     /// than a projection of it costs on the general path.
     private static let minEstimate = 4 << 10
-    /// `valueSizeEstimate` loses this fraction with each smaller value, so that it forgets one large
-    /// value within about a hundred reads.
+    /// `valueSizeEstimate` loses one part in this many with each smaller value, so that it forgets
+    /// one large value within about a hundred reads.
     private static let estimateDecayDivisor = 16
     /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent
     /// remote reads few enough that replicas can send the replies even if all values have the
@@ -162,7 +162,8 @@ package struct ReadPath: ~Copyable {
         let isLocalOwner = context.isOwner(of: hash.partition) && !(isWitness && level == .one)
         let hasLocalValue = isLocalOwner && !isWitness
         let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
-        // Large remote values gain nothing from batching, and would use memory while buffered.
+        // The local replica is enough, or the remote value is large. Such a value gains nothing
+        // from batching, and would use memory while buffered.
         guard requiredReplies > 0,
             hasLocalValue || source.knownLength ?? valueSizeEstimate <= Self.maxFastPathValueSize
         else { return false }
@@ -250,7 +251,7 @@ package struct ReadPath: ~Copyable {
             let id = body.word(at: offset)
             guard let index = fastPath.index(of: id) else { continue }
             if offset == 0 { recordLatency(of: owner, to: index, context) }
-            // The replicas disagree, or the reply is too late.
+            // The replicas disagree, or the reply is too late or otherwise cannot count.
             guard
                 recordReply(body.version(at: offset + Self.idSize), of: index, from: peer, context)
             else {
@@ -289,7 +290,7 @@ package struct ReadPath: ~Copyable {
             guard let index = fastPath.index(of: id) else { continue }
             if isFirst { recordLatency(of: owner, to: index, context) }
             recordValueSize(of: record.valueLength)
-            // The replica has sent another record than a live value of the agreed version.
+            // The record is a tombstone or has another key or version, or the reply cannot count.
             guard !record.isTombstone, record.hasKey(key(of: index)),
                 recordReply(record.version, of: index, from: peer, context)
             else {
@@ -621,8 +622,8 @@ package struct ReadPath: ~Copyable {
 
     // MARK: The general path
 
-    /// Starts a read at any level. Fails it immediately if too few replicas are reachable or too many
-    /// reads are pending.
+    /// Starts a read at any level. Fails it immediately if too few replicas are reachable or too
+    /// many reads are pending.
     ///
     /// - Parameter projection: A result that serves the reader as well as the value.
     package mutating func beginOnGeneralPath(

@@ -26,22 +26,25 @@ package struct WritePath: ~Copyable {
 
     /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.
     static let maxFastPathValueSize = 64 << 10
-    /// The fast path may hold this fraction of the pending operations. The rest is for the general
-    /// path, so that all writes can fall back at once.
+    /// The fast path holds at most `maxPendingOperations` divided by this. Further writes take the
+    /// general path, which has a limit of its own and can refuse them (rule W6).
     private static let fastPathOperationsDivisor = 4
-    /// Writes take the fast path only while they hold less than this fraction of the pending bytes.
-    /// Above it they take the general path, which can refuse them.
+    /// A write takes the fast path only while both paths together hold less than `maxPendingBytes`
+    /// divided by this.
     private static let fastPathBytesDivisor = 2
-    /// Answered writes become hints once the fast path holds this fraction of the pending operations
-    /// or of a peer's output buffer. That is half of its share, so that new writes still fit.
+    /// Answered writes that only lagging replicas lack become hints early, once the fast path
+    /// exceeds `maxPendingOperations` or `maxPeerOutputBytes` divided by this. Both thresholds are
+    /// below those at which new writes would leave the fast path or wait.
     private static let backlogDivisor = 8
-    /// The number of times that the delay of a blocked write doubles.
+    /// The maximum number of times that the delay of a blocked write doubles.
     private static let maxResendDoublings = 8
-    /// A blocked write is resent at least this many times in a retry interval.
+    /// A blocked write is resent at least this many times in a retry interval, unless a round trip
+    /// takes longer than that allows.
     private static let minResendsPerRetry = 8
-    /// A blocked write asks for a fence once in this many resends, since each fence is a Paxos round.
+    /// A blocked write asks for a fence once in this many resends. Each fence is a Paxos round.
     private static let resendsPerFence = 20
-    /// The resends before the first fence. A round that is not stuck ends within this backoff.
+    /// The resends before a write that needs a majority first asks for a fence. They give the
+    /// blocking round time to finish.
     private static let resendsBeforeFence = 3
 
     /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
@@ -74,7 +77,8 @@ package struct WritePath: ~Copyable {
         level: GrepvineConsistency?, _ id: RequestID,
         _ context: NodeContext
     ) -> Bool {
-        // The general path has the other levels, and the errors for a bad request or an unknown time.
+        // The general path serves the other levels, and reports a bad request or that this node
+        // does not know the cluster time yet.
         guard (level ?? context.configuration.writeConsistency) == .quorum,
             context.time.canAssignVersions,
             GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
@@ -146,7 +150,7 @@ package struct WritePath: ~Copyable {
         else { return false }
         let isLocalOwner = context.isOwner(of: hash.partition)
         let others = isLocalOwner ? owners - 1 : owners
-        // A sole owner has nobody to ask, and a write without a likely quorum must fail or wait.
+        // A sole owner has nobody to ask, or an owner can be neither sent a batch nor skipped.
         guard others > 0,
             let skipped = skippedOwners(
                 of: hash.partition, others: others, isAccept: accept != nil, context)
@@ -219,7 +223,8 @@ package struct WritePath: ~Copyable {
             skipped |= 1 << UInt16(owner.preference)
         }
         guard skipped != 0 else { return 0 }
-        // A coordinator that is not an owner must run a SET as a round (rule W7).
+        // While an owner is down, a coordinator that is not an owner must run a SET as a round
+        // (rule W7).
         let owners = context.routes.ownerCount(of: partition)
         return (others < owners || isAccept)
             && owners - skipped.nonzeroBitCount >= GrepvineConsistency.quorum.required(of: owners)
@@ -248,8 +253,9 @@ package struct WritePath: ~Copyable {
         defer { spareBatch = complete }
         for offset in stride(from: 0, to: body.byteCount, by: idSize) {
             let id = body.word(at: offset)
-            // The write has fallen back, or is past its deadline. A late acknowledgement does not
-            // count: this node may have been paused, and the replica may have lost its data since.
+            // The write has fallen back, has been retired, or is past its deadline. A late
+            // acknowledgement does not count: this node may have been paused, and the replica may
+            // have lost its data since.
             guard let index = fastPath.index(of: id), context.now.instant < fastPath[index].deadline
             else {
                 handleWriteReply(.accepted, of: id, from: owner, context, replica)
@@ -293,13 +299,14 @@ package struct WritePath: ~Copyable {
     private mutating func completeFastWrite(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        // An earlier write of the batch may have made this one fall back.
+        // The write is looked up again, because indices change when earlier writes are retired.
         guard let index = fastPath.index(of: id) else { return }
         let write = fastPath[index]
         if write.isLocalOwner {
             let record = RecordView(start: fastPath.start(of: index))
             let reply = replica.mergeFastWrite(record, of: write, context)
-            // A newer version or a promise is in the way, which only the general path can resolve.
+            // Only the general path handles other replies, for example when a promise blocks the
+            // write, or the local replica is full or recovering.
             guard case .accepted = reply else {
                 fallBack(index, isLocalWriteDeferred: false, context)
                 handleWriteReply(reply, of: id, from: context.id, context, replica)
@@ -323,7 +330,7 @@ package struct WritePath: ~Copyable {
         retireIfFinished(index, context)
     }
 
-    /// Reports a completed fast-path write whose requester is no Redis connection.
+    /// Reports a completed fast-path write that is a decoded request or phase 2 of Paxos.
     private mutating func reportFastWrite(_ write: PendingFastWrite, _ context: NodeContext) {
         guard case .accept(let index) = write.role else {
             context.metrics.writes += 1
@@ -440,7 +447,8 @@ package struct WritePath: ~Copyable {
     private mutating func beginFastAccept(
         _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        // A batch cannot carry a reservation, a witness or large replies.
+        // The fast path serves only QUORUM, and a batch cannot carry a reservation, a witness or
+        // large replies.
         guard request.level == .quorum, request.reservedOn.isEmpty, !request.record.isWitness,
             request.replies.count <= Self.maxFastPathValueSize
         else { return false }
