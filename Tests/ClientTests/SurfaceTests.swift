@@ -38,13 +38,13 @@ struct SurfaceTests {
     /// Compiler flags for the headers and module maps of the package's C modules.
     private static var moduleMapFlags: [String] {
         let sources = ["CZlib", "COpenSSL", "CMsgpackLibrary", "CCompression", "CVectors"].map {
-            root.appendingPathComponent("Sources/\($0)")
+            root.appendingPathComponent("Sources/C/\($0)")
         }
         let built = ["CMsgpack", "CPOSIX", "CLinux", "CLua", "CTeddy", "CLines"].map {
             products.appendingPathComponent("\($0).build")
         }
         let headers = ["CMsgpack", "CPOSIX", "CLinux", "CLua", "CTeddy", "CLines"].flatMap {
-            ["-Xcc", "-I", "-Xcc", root.appendingPathComponent("Sources/\($0)/include").path]
+            ["-Xcc", "-I", "-Xcc", root.appendingPathComponent("Sources/C/\($0)/include").path]
         }
         return headers
             + (sources + built).flatMap {
