@@ -91,7 +91,8 @@ extension KeyScenario {
         for owner in owners { try #require(version(owner) != nil) }
         cut(off: owners[2])
         advance(10_000)
-        call(.set(value: [UInt8](repeating: 2, count: 2000), expiry: nil), at: owners[0])
+        // A value of the same size would be overwritten in place, which counts as a read.
+        call(.set(value: [UInt8](repeating: 2, count: 2100), expiry: nil), at: owners[0])
         advance(500)
         fill()
         advance(1_000)

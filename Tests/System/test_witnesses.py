@@ -228,6 +228,8 @@ def test_a_cache_that_has_just_become_full_is_indexed(new_cluster):
         write(first, next(batches))
 
     def is_indexed():
+        # A cache is indexed only while it is searched.
+        call(first.resp, "GREP", "needle")
         metrics = first.metrics()
         return metrics["grep_indexed_bytes"] > 0.8 * metrics["data_stored_bytes"]
 
