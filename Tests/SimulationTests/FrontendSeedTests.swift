@@ -83,7 +83,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects a full node that writes a transaction key by key")
     func findsUnbatchedTransactions() {
         #expect(
-            Self.finds(.unbatchedTransactions, "redis:", lastFoundAt: 41) {
+            Self.finds(.unbatchedTransactions, "redis:", lastFoundAt: 388) {
                 $0.fullMemory != nil && $0.nodes == 1
             })
     }
@@ -91,7 +91,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects an MSET that writes its keys separately")
     func findsSeparateWrites() {
         #expect(
-            Self.finds(.separateWrites, "written together", lastFoundAt: 63) {
+            Self.finds(.separateWrites, "written together", lastFoundAt: 113) {
                 $0.hasRedisClients && $0.nodes >= 3 && $0.evictingMemory == nil
             })
     }
@@ -99,7 +99,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects a FLUSHDB that lists the keys on one owner (C8)")
     func findsSingleOwnerListings() {
         #expect(
-            Self.finds(.singleOwnerListings, "survived FLUSHDB", lastFoundAt: 801) {
+            Self.finds(.singleOwnerListings, "survived FLUSHDB", lastFoundAt: 63) {
                 $0.flushesDatabases && $0.nodes >= 3
             })
     }

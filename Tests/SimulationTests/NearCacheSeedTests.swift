@@ -27,10 +27,10 @@ struct NearCacheSeedTests {
     @Test(
         "the simulator detects a near cache that is too stale or keeps nothing",
         arguments: [
-            (.lostInvalidations, "and the bound is", 8),
-            (.confirmationsOnArrival, "and the bound is", 42),
+            (.lostInvalidations, "and the bound is", 4),
+            (.confirmationsOnArrival, "and the bound is", 4),
             (.cachedOwnWrites, "the client itself has seen", 4),
-            (.needlessInvalidations, "] after the faults", 8),
+            (.needlessInvalidations, "] after the faults", 4),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64

@@ -20,7 +20,7 @@ struct QuorumGrepSeedTests {
 
     @Test(
         "the simulator detects a grep without confirmation or without a quorum",
-        arguments: [(.unconfirmedHits, 50), (.singleReplicaGreps, 19)]
+        arguments: [(.unconfirmedHits, 10), (.singleReplicaGreps, 19)]
             as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(

@@ -40,8 +40,8 @@ struct SeedTests {
     @Test(
         "the simulator detects each planted bug", .long,
         arguments: [
-            (.countSupersededAsAck, 2), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 26),
-            (.ageBasedPurge, 2), (.replayAfterPurge, 4),
+            (.countSupersededAsAck, 2), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 10),
+            (.ageBasedPurge, 2), (.replayAfterPurge, 19),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(SeedSearch.detects(bug, lastFoundAt: known, among: 1...500))
@@ -54,7 +54,7 @@ struct SeedTests {
 
     @Test("the simulator detects a command applied twice after its proposer fails (C6)", .long)
     func findsRepeatedCommands() {
-        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 30, among: 1...200))
+        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 48, among: 1...200))
     }
 
     @Test("multi-key transactions stay atomic when nodes crash (C13)", .long)
@@ -76,7 +76,7 @@ struct SeedTests {
     func findsPartialTransactions() {
         let seeds = stride(from: 6 as UInt64, to: 600, by: 6)
         #expect(
-            SeedSearch.detects(.partialTransactions, lastFoundAt: 138, among: seeds) {
+            SeedSearch.detects(.partialTransactions, lastFoundAt: 48, among: seeds) {
                 $0.hasPrefix("ledger")
             })
     }
@@ -99,7 +99,7 @@ struct SeedTests {
     @Test("the simulator detects a search on an owner below the minimum version (G4)", .long)
     func findsStaleSearches() {
         #expect(
-            SeedSearch.detects(.staleSearches, lastFoundAt: 7, among: 1...100) {
+            SeedSearch.detects(.staleSearches, lastFoundAt: 2, among: 1...100) {
                 $0.contains("older than") || $0.contains("lost write")
             })
     }

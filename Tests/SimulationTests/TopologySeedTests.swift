@@ -71,8 +71,8 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
-            (.uncheckedEpochs, 97), (.singleSource, 110), (.undrainedPromises, 26),
-            (.nodeWideHistory, 2), (.keptPartitions, 8),
+            (.uncheckedEpochs, 97), (.singleSource, 51), (.undrainedPromises, 48),
+            (.nodeWideHistory, 8), (.keptPartitions, 23),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(
