@@ -260,7 +260,7 @@ extension NodeContext {
         }
         if hello.node != nil, hello.clusterID != gossipClusterID {
             let name = hello.clusterID == nil ? hello.name : configuration.name
-            return .notApplied(.notReady, "node \(name) has not found its cluster yet")
+            return Self.lacksCluster(name)
         }
         if let peer = hello.node, !peers.isCurrentBoot(hello.bootEpoch, of: peer) {
             let known = peers[peer]?.address.description ?? "an unknown address"
@@ -283,11 +283,20 @@ extension NodeContext {
     }
 
     package func handshakeRejected(by peer: NodeID, _ failure: GrepvineError) {
-        // A member that has started without its state has yet to find its cluster.
-        guard failure.code != .notReady else {
-            return updateGossip { gossip, _ in gossip.introduceCluster(to: peer) }
+        guard failure.code == .notReady else {
+            return warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
         }
-        warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
+        // A member that has started without its state has yet to find its cluster. A node with
+        // another name has only taken its address, and must not hear that it is a member (rule P5).
+        guard let name = gossip.member(peer)?.name,
+            failure.message == Self.lacksCluster(name).message
+        else { return }
+        updateGossip { gossip, _ in gossip.introduceCluster(to: peer) }
+    }
+
+    /// The rejection of a handshake in which the node with this name has no cluster ID.
+    private static func lacksCluster(_ name: String) -> GrepvineError {
+        .notApplied(.notReady, "node \(name) has not found its cluster yet")
     }
 }
 
