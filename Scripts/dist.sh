@@ -51,7 +51,9 @@ finish() {
     # GNU strip damages a binary that BOLT has rewritten, so this is the tool of the Swift toolchain.
     objcopy=$("${SWIFTC:-swiftc}" -print-target-info \
         | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1/bin/llvm-objcopy|p')
-    "$objcopy" --only-keep-debug --remove-section='.rela.debug_*' "$binary" "$symbols"
+    # BOLT leaves incomplete indexes of the debugging data, which gdb would trust.
+    "$objcopy" --only-keep-debug --remove-section='.rela.debug_*' --remove-section=.debug_names \
+        --remove-section=.debug_aranges "$binary" "$symbols"
     "$objcopy" --strip-all --remove-section=.comment --add-gnu-debuglink="$symbols" "$binary"
     libdeflate-gzip <"$symbols" >"$scratch/out/$2.debug.gz"
 
