@@ -42,7 +42,7 @@ public final class GrepvineServer: @unchecked Sendable {
     var node: Node
     var poller: Poller
     var log: LogWriter
-    let listeners: Listeners
+    var listeners: Listeners
     let datagrams: DatagramSocket
     let wakeup: Wakeup
     let commands: Mailbox<Command>
@@ -125,7 +125,9 @@ public final class GrepvineServer: @unchecked Sendable {
     var acceptResumeTime: Instant?
     var nextLinkDeadline = Instant.distantFuture
     /// The deadline for graceful shutdown; nil until shutdown begins.
-    private(set) var stopDeadline: Instant?
+    var stopDeadline: Instant?
+    /// The first stage of a shutdown; nil before and after it.
+    var redisDrain: RedisDrain?
     var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package private(set) var failure: String?
@@ -278,8 +280,9 @@ public final class GrepvineServer: @unchecked Sendable {
         static let http: UInt64 = 4
     }
 
-    /// Makes the node stop, and returns immediately. Requests in flight get 2 seconds to finish.
-    /// The node remains a member of its cluster, whatever the configuration's `shutdown` says.
+    /// Makes the node stop, and returns immediately. The node first answers the commands that it
+    /// has read from Redis clients, and then gives other requests in flight 2 seconds to finish.
+    /// It remains a member of its cluster, whatever the configuration's `shutdown` says.
     public func stop() { _ = commands.post { $0.beginShutdown() } }
 
     /// Makes the node stop as if its process had been killed.
@@ -319,33 +322,12 @@ public final class GrepvineServer: @unchecked Sendable {
         close()
     }
 
-    /// Stops accepting connections and announces by gossip that the node is leaving. Requests in
-    /// flight get two seconds to finish.
-    func beginShutdown() {
-        guard stopDeadline == nil else { return }
-        stopDeadline = now.instant + .seconds(2)
-        watchListeners([])
-        for session in sessions.values {
-            session.drain(node: node)
-            if session.hasInterruptedFeed { markDirty(session) }
-        }
-        node.handle(.leaving, at: now)
-        publishStatus()
-    }
-
-    private var shouldExit: Bool {
-        guard let stopDeadline else { return false }
-        return stopDeadline <= now.instant
-            || !node.hasRequestsInFlight && disk?.hasRepliesAwaitingSync != true
-                && !sessions.values.contains(where: \.hasHTTPRequest)
-    }
-
     func handleReadiness(_ readiness: PollEvent) {
         switch readiness.token {
         case PollToken.wakeup: drainMailboxes()
         case PollToken.gossip: receiveDatagrams()
         case PollToken.rpc: accept(listeners.rpc)
-        case PollToken.resp: accept(listeners.resp!)
+        case PollToken.resp: if let listener = listeners.resp { accept(listener) }
         case PollToken.http: accept(listeners.http!)
         default:
             if let session = sessions[readiness.token] { handleReadiness(session, readiness) }
@@ -445,7 +427,7 @@ extension GrepvineServer {
         let nextDiskWork = disk?.nextWork(node, now: now.instant) ?? .distantFuture
         let due = min(
             min(node.nextWake, nextPeriodicTasks), min(nextLinkDeadline, nextDiskWork),
-            min(stopDeadline ?? .distantFuture, faultFilter?.nextDue ?? .distantFuture))
+            min(nextShutdownStep, faultFilter?.nextDue ?? .distantFuture))
         let isResting = now.instant < restEnd
         let timeout: Duration =
             isResting && runnableSessions.isEmpty
@@ -496,6 +478,7 @@ extension GrepvineServer {
         withDisk { $0.maintain(node, now: now.instant) }
         if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
         if nextLinkDeadline <= now.instant { connectLinks() }
+        if redisDrain != nil { advanceRedisDrain() }
         finish(.maintenance)
         drainEffects()
         finish(.output)
@@ -621,7 +604,9 @@ extension GrepvineServer {
     /// that reply.
     func beginLingeringClose(_ session: ServerSession) {
         guard session.lingerDeadline == nil else { return }
-        guard session.link == nil, stopDeadline == nil else { return closeSession(session) }
+        guard session.link == nil, stopDeadline == nil || session.frontend == .resp else {
+            return closeSession(session)
+        }
         session.lingerDeadline = now.instant + Self.lingerTimeout
         discardInput(.wouldBlock, of: session)
         session.connection.finishSending()

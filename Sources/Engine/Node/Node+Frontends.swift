@@ -70,6 +70,11 @@ extension Node {
         blocked.unblock(session, withError: withError, &tracker, context)
     }
 
+    /// Makes the blocking commands of these sessions end as if their timeouts had passed.
+    package func timeOutBlockedCommands(of sessions: Set<UInt64>) {
+        blocked.timeOut(sessions, context)
+    }
+
     /// Whether FLUSHDB may run as FLUSHALL if no other database has keys. Only a single node
     /// flushes before it accepts another write, and only `s3fifo` may lose such a write.
     package func mayFlushAll(for database: Int) -> Bool {

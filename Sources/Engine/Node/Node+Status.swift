@@ -53,7 +53,7 @@ extension Node {
     package var notReadyReason: String? {
         if rebalancer.hasLeft { return "this node has left the cluster" }
         guard let topology = context.topology else { return notReadyFailure.message }
-        if isStopping { return "the node is stopping" }
+        if isStopping || isShuttingDown { return "the node is stopping" }
         if let problem = splitBrain.problem { return problem }
         if !replica.partitions.lease.isHeld {
             return "waiting for a majority of the council, which may have removed this node"

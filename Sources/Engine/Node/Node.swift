@@ -96,6 +96,8 @@ package final class Node {
     package var access = AccessControl()
     /// Scripts, by the SHA-1 hash that EVALSHA uses.
     package var scripts = ScriptCache()
+    /// Set by the runtime when it begins to close its connections. The node is then not ready.
+    package var isShuttingDown = false
 
     /// Set while more requests are about to follow. Atomic commands are held back meanwhile, so
     /// that those on the same key share one Paxos round.

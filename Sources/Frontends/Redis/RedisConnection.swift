@@ -28,7 +28,7 @@ package final class RedisConnection {
     /// Command statistics, shared by all Redis clients of the node.
     let commandStats: CommandMonitoring
     /// Index in `RESPCommandSpec.table` of the most recent command, for CLIENT LIST.
-    private var lastCommand = 0
+    private var lastCommand: Int?
     var state = ClientState() { didSet { gate.adopt(state) } }
     /// The command that the parser holds, because some of its requests have not been sent yet.
     private(set) var pendingCommand: PendingCommand?
@@ -108,6 +108,18 @@ package final class RedisConnection {
     package var isInLongCommand: Bool { isBlocked || queue.barrier != nil && waitsForGrep }
 
     package var isIdle: Bool { queue.isEmpty && pendingCommand == nil && !coldValueWait.isWaiting }
+
+    /// True if the client's next command could as well be sent on a new connection. That is not so
+    /// in a transaction, nor after a command such as AUTH or PING, which a library sends directly
+    /// before the command of its caller.
+    package var isBetweenOperations: Bool {
+        state.multiState == nil && state.watched == nil && lastCommand.map(Self.isOperation) == true
+    }
+
+    private static func isOperation(_ command: Int) -> Bool {
+        let spec = RESPCommandSpec.table[command]
+        return spec.definition.group != "connection" && !spec.categories.contains("connection")
+    }
 
     /// True if a command has started but is not fully submitted.
     package var isMidCommand: Bool { pendingCommand != nil || deferred.hasUnsubmitted }
@@ -327,7 +339,7 @@ package final class RedisConnection {
             + " watch=\(state.watched?.keys.count ?? 0) qbuf=0 qbuf-free=0 argv-mem=0"
             + " multi-mem=\(state.multiState?.bytes ?? 0) rbs=0 rbp=0 obl=0"
             + " oll=\(queue.count) omem=0 tot-mem=0 events=r"
-            + " cmd=\(RESPCommandSpec.table[lastCommand].name)"
+            + " cmd=\(RESPCommandSpec.table[lastCommand ?? 0].name)"
             + " user=\(caller.name) redir=\(state.redirection) resp=\(state.version.rawValue)"
             + " lib-name=\(state.library.name) lib-ver=\(state.library.version)\n"
     }

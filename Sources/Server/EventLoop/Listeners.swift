@@ -4,7 +4,8 @@ import GrepvineTransport
 /// The server's listening TCP sockets.
 struct Listeners {
     let rpc: Listener
-    let resp: Listener?
+    /// Nil if the endpoint is disabled, or the node is shutting down.
+    var resp: Listener?
     let http: Listener?
 
     /// Binds all listeners and the gossip socket. RPC (TCP) and gossip (UDP) share a port number,

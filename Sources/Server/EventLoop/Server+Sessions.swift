@@ -245,6 +245,7 @@ extension GrepvineServer {
             if session.isThrottled { throttle(session) }
             if let values = session.takeAwaitedValues() { read(values, for: session) }
         }
+        if session.drainState != nil { closeWithReplyIfDrained(session) }
         guard withDisk({ $0.write(node, now: now.instant) }) ?? true else { return }
         let durableEnd = disk?.durableOutputEnd(of: session) ?? .max
         let outcome = session.connection.flush(upTo: durableEnd)

@@ -17,6 +17,16 @@ final class ServerSession {
     /// The protocol of a connection. Outbound connections to peers count as `rpc`.
     enum Frontend: Hashable { case resp, rpc, http }
 
+    /// The state of a connection while the node shuts down.
+    enum DrainState: Equatable {
+        /// A Redis connection whose commands are still read. `idleAt` is the number of bytes that
+        /// it had received, if it was idle when the shutdown began.
+        case reading(idleAt: UInt64?)
+        /// The client receives its outstanding replies. A Redis connection is no longer read, and
+        /// an RPC connection starts no new request.
+        case answering
+    }
+
     let id: UInt64
     let connection: Connection
     /// The events for which the socket is registered with the poller.
@@ -31,9 +41,8 @@ final class ServerSession {
     var isOverflow = false
     /// Whether to close the connection once its remaining output is sent.
     var isClosing = false
-    /// Set during shutdown: the client receives its outstanding replies, but no new request is
-    /// started.
-    var isDraining = false
+    /// Nil until the node's shutdown reaches the connection.
+    var drainState: DrainState?
     /// Whether the protocol handler has stopped consuming input because of backpressure.
     private(set) var isPaused = false
     /// Whether the remote end has shut down its sending side.
@@ -100,7 +109,7 @@ final class ServerSession {
 
     /// Passes the buffered input to the protocol handler.
     func receive(node: Node) {
-        if isDraining, !isPeer, link == nil, http == nil, resp?.isMidCommand != true { return }
+        if drainState != nil, rpc != nil, !isPeer { return }
         if resp != nil {
             resp!.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || resp!.isClosing
@@ -225,9 +234,9 @@ final class ServerSession {
         isClosing = true
     }
 
-    /// Lets the client have its outstanding replies, because the node is shutting down.
+    /// Lets an RPC or HTTP client have its outstanding replies, because the node is shutting down.
     func drain(node: Node) {
-        isDraining = true
+        drainState = .answering
         http?.drain(node: node, output: &connection.output)
         isClosing = isClosing || hasInterruptedFeed
     }
@@ -283,6 +292,7 @@ final class ServerSession {
     var shouldReadSocket: Bool {
         if budget.isWaiting { return false }
         if lingerDeadline != nil || connection.isNegotiating { return true }
+        if resp != nil, drainState == .answering { return false }
         // An HTTP handler applies back-pressure by leaving the body in the input buffer.
         if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
         if wantsInput { return true }
@@ -335,6 +345,37 @@ final class ServerSession {
     }
 
     var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
+}
+
+/// The end of a Redis connection in a shutdown (docs/design/node.md).
+extension ServerSession {
+    func beginRedisDrain() {
+        let isIdle = hasRepliedToInput && connection.input.isEmpty && connection.output.isEmpty
+        drainState = .reading(idleAt: isIdle ? connection.bytesReceived : nil)
+    }
+
+    /// Whether the connection can be closed without a reply: it has had no command since the
+    /// shutdown began, or has not completed its TLS handshake.
+    var hasStayedIdle: Bool {
+        connection.isNegotiating || hasHadNoCommandInDrain && connection.output.isEmpty
+    }
+
+    /// Whether the output answers all that the client expects on this connection.
+    var mayCloseWithReply: Bool {
+        guard let resp, hasRepliedToInput else { return false }
+        guard drainState != .answering else { return true }
+        return !hasHadNoCommandInDrain && resp.isBetweenOperations && connection.input.isEmpty
+            && !connection.mayHaveMoreInput
+    }
+
+    private var hasHadNoCommandInDrain: Bool {
+        drainState == .reading(idleAt: connection.bytesReceived)
+    }
+
+    /// Whether the reply to each complete command that has been parsed is in the output.
+    private var hasRepliedToInput: Bool {
+        !isWaiting && !isPaused && !isThrottled && resp?.isMidCommand != true
+    }
 }
 
 /// The session's part of the `MemoryBudget`.

@@ -13,7 +13,7 @@ package struct BlockedClients {
         var transaction: Transaction
         let keys: [GrepvineKey]
         let since: GrepvineTime
-        let deadline: Instant
+        var deadline: Instant
         /// The line that the client is in at each of its keys; nil until it has found nothing.
         var line: Line.Name?
         var isAttempting = true
@@ -327,6 +327,14 @@ package struct BlockedClients {
         let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
         interrupt(request, with: withError ? .error(text) : .null, &tracker, context)
         return true
+    }
+
+    /// Makes the commands of these sessions time out now. An attempt that is running finishes first.
+    package mutating func timeOut(_ sessions: Set<UInt64>, _ context: NodeContext) {
+        for request in clients.keys.filter({ sessions.contains($0.session) }) {
+            clients[request]?.deadline = context.now.instant
+        }
+        nextTimeout = context.now.instant
     }
 
     /// Repeats the failed returns of elements. Once this node has left the cluster and is about to

@@ -53,6 +53,10 @@ void grepvine_lower_thread_priority(void);
 /// changing its CPU share. Has no effect before Linux 6.12.
 void grepvine_shorten_time_slice(void);
 
+/// Holds back the partial segments of a TCP socket until its sending side is shut down, or for at
+/// most 200 ms (TCP_CORK).
+void grepvine_cork(int descriptor);
+
 /// Raises the soft limit on open files to the hard limit and returns the resulting limit.
 int64_t grepvine_raise_descriptor_limit(void);
 
