@@ -25,9 +25,7 @@ extension ClusterTests {
                 let process = try ServerProcess(arguments(ports, 2, data), log: log)
                 defer { process.kill9() }
                 for port in ports[4...] {
-                    try await eventually("port \(port) is ready: \(process.logText)") {
-                        try ProcessCluster.http(port: port, "/readyz").status == 200
-                    }
+                    try await process.waitReady("the node on port \(port)", httpPort: port)
                 }
                 try body()
                 process.signal(SIGTERM)

@@ -28,6 +28,7 @@ final class ProcessCluster {
     let directory: TemporaryDirectory
     var plans: [NodePlan]
     private(set) var processes: [ServerProcess?]
+    private let crashWatch = CrashWatch()
 
     private init(_ plans: [NodePlan]) throws {
         directory = try TemporaryDirectory()
@@ -53,14 +54,17 @@ final class ProcessCluster {
         }
         let cluster = try ProcessCluster(plans)
         do {
-            if starting {
-                for index in 0..<count { try cluster.start(index) }
-                try await cluster.waitReady()
+            try await CrashWatch.$current.withValue(cluster.crashWatch) {
+                if starting {
+                    for index in 0..<count { try cluster.start(index) }
+                    try await cluster.waitReady()
+                }
+                try await body(cluster)
             }
-            try await body(cluster)
         } catch {
             for index in 0..<count {
-                print("--- log of n\(index + 1)\n\(cluster.log(index).suffix(6000))")
+                print("--- \(cluster.state(of: index)); its log:")
+                print(cluster.log(index).suffix(6000))
             }
             for process in cluster.processes { process?.kill9() }
             throw error
@@ -71,15 +75,30 @@ final class ProcessCluster {
     func start(_ index: Int) throws {
         precondition(processes[index]?.exitCode != nil || processes[index] == nil)
         let plan = plans[index]
-        processes[index] = try ServerProcess(
+        let process = try ServerProcess(
             plan.commandLine, environment: plan.environment, log: logPath(index))
+        processes[index] = process
+        crashWatch.add(process.pid, name: plan.name)
     }
 
     func waitReady(_ indices: [Int]? = nil, within limit: Duration = harnessTimeout) async throws {
         for index in indices ?? Array(plans.indices) {
-            try await eventually("\(plans[index].name) is ready", within: limit) {
-                try self.http(index, "/readyz").status == 200
-            }
+            let plan = plans[index]
+            try await process(index).waitReady(plan.name, httpPort: plan.httpPort, within: limit)
+        }
+    }
+
+    /// Returns the node's exit status, or its answer to `/readyz`, for the report of a failure.
+    func state(of index: Int) -> String {
+        let plan = plans[index]
+        guard let process = processes[index] else { return "\(plan.name) was not started" }
+        if let code = process.exitCode { return "\(plan.name) has exited with status \(code)" }
+        do {
+            let (status, body) = try Self.http(port: plan.httpPort, "/readyz", timeout: .seconds(2))
+            return
+                "\(plan.name) answers /readyz with \(status) \(body.trimmingCharacters(in: .newlines))"
+        } catch {
+            return "\(plan.name) is running, but does not answer /readyz (\(error))"
         }
     }
 

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import Synchronization
 import TestSupport
 
 /// A child process, `grepvine` by default, whose output goes to a file. The process is killed on
@@ -62,6 +63,23 @@ final class ServerProcess {
         status = 128 + SIGKILL
     }
 
+    /// Waits until `/readyz` returns 200. Throws at once if the process exits, and after `limit`
+    /// with the last answer.
+    func waitReady(
+        _ name: String, httpPort: UInt16, within limit: Duration = harnessTimeout
+    ) async throws {
+        try await eventually("\(name) is ready", within: limit) { () -> Bool in
+            if let exitCode {
+                let lastLine = logText.split(separator: "\n").last ?? ""
+                throw ProcessEnded(
+                    description: "\(name) exited with status \(exitCode): \(lastLine)")
+            }
+            let (status, body) = try ProcessCluster.http(port: httpPort, "/readyz")
+            guard status == 200 else { throw HarnessError("/readyz answers \(status) \(body)") }
+            return true
+        }
+    }
+
     /// Whether a signal such as SIGSTOP has stopped the process.
     var isStopped: Bool {
         (try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8))?.contains(") T ")
@@ -94,6 +112,34 @@ final class ServerProcess {
     }
 }
 
+/// The error that ends a wait at once, because a process that it depends on has ended.
+struct ProcessEnded: Error, CustomStringConvertible {
+    let description: String
+}
+
+/// The nodes of the current test. Every wait fails as soon as one of them has crashed.
+final class CrashWatch: Sendable {
+    @TaskLocal static var current: CrashWatch?
+
+    private let names = Mutex<[pid_t: String]>([:])
+
+    func add(_ pid: pid_t, name: String) { names.withLock { $0[pid] = name } }
+
+    /// Throws if a node was ended by a signal that no test sends. The process is not reaped.
+    func check() throws(ProcessEnded) {
+        for (pid, name) in names.withLock({ $0 }) {
+            var info = siginfo_t()
+            guard waitid(P_PID, id_t(pid), &info, WEXITED | WNOHANG | WNOWAIT) == 0,
+                info.si_code == CLD_KILLED || info.si_code == CLD_DUMPED
+            else { continue }
+            let signal = info._sifields._sigchld.si_status
+            if [SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV].contains(signal) {
+                throw ProcessEnded(description: "\(name) crashed with signal \(signal)")
+            }
+        }
+    }
+}
+
 /// A temporary directory that is deleted on deinit.
 final class TemporaryDirectory {
     let path: String
@@ -111,7 +157,8 @@ final class TemporaryDirectory {
 /// The limit of a wait that is expected to succeed, even on a busy machine.
 let harnessTimeout = Duration.seconds(120)
 
-/// Polls until the closure returns a value. Throws if `limit` elapses first.
+/// Polls until the closure returns a value. Throws if `limit` elapses first, with the error of the
+/// last poll, and at once if a node has crashed.
 func eventually<Value>(
     _ expectation: String, within limit: Duration = harnessTimeout,
     _ poll: () async throws -> Value?
@@ -123,8 +170,12 @@ func eventually<Value>(
     repeat {
         // The last poll begins after the deadline, because a busy test run may resume a task late.
         isLate = clock.now >= end
+        try CrashWatch.current?.check()
         do {
             if let poll = try await poll() { return poll }
+            last = ""
+        } catch let error as ProcessEnded {
+            throw error
         } catch {
             last = ": \(error)"
         }

@@ -10,7 +10,7 @@ import re
 import ssl
 
 from .processes import (
-    HOST, TIMEOUT, Failure, Process, ProcessGroup, free_port, require, run, wait_until)
+    HOST, TIMEOUT, Failure, Pending, Process, ProcessGroup, free_port, require, run, wait_until)
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = os.path.abspath(os.environ.get("GREPVINE_BINARY", ROOT / ".build/release/grepvine"))
@@ -82,12 +82,17 @@ class Node(Process):
         return dict(totals)
 
     def is_ready(self):
+        """Returns True, or a `Pending` with the node's answer. Fails if the node has exited."""
         if not self.is_running():
             raise Failure(f"{self.name} exited with {self.wait()}:\n{self.log()[-2000:]}")
-        try:
-            return all(self.request("GET", "/readyz", core=n)[0] == 200 for n in range(self.cores))
-        except OSError:
-            return False
+        for core in range(self.cores):
+            try:
+                status, _, body = self.request("GET", "/readyz", core=core)
+            except OSError as error:
+                return Pending(f"{self.name} does not answer /readyz: {error}")
+            if status != 200:
+                return Pending(f"{self.name} answers /readyz with {status} {body.decode()}")
+        return True
 
 
 class Cluster(ProcessGroup):
@@ -146,8 +151,8 @@ class Cluster(ProcessGroup):
 
     def await_healthy(self):
         """Waits until all members are ready, have no partitions to move and report no problem."""
-        wait_until(
-            "the nodes are ready", lambda: all(map(Node.is_ready, self.members)), self.timeout)
+        for node in self.members:
+            wait_until(f"{node} is ready", node.is_ready, self.timeout)
         for node in self.members:
             wait_until(f"{node} is healthy", lambda: node.run("status")[0] == 0, self.timeout)
             # The command waits for seconds, even if nothing moves.
@@ -164,9 +169,11 @@ class Cluster(ProcessGroup):
             return metrics and not metrics["rebalance_remaining_moves"] and (
                 metrics["topology_members"] == len(self.members) * node.cores**2)
 
-        wait_until(
-            f"the cluster has {len(self.members)} members and no moves",
-            lambda: all(map(is_settled, self.members)), self.timeout, pause=0.25)
+        def are_settled():
+            return next((result for result in map(is_settled, self.members) if not result), True)
+
+        wait_until(f"the cluster has {len(self.members)} members and no moves", are_settled,
+                   self.timeout, pause=0.25)
 
     def await_sync(self):
         """Waits until all earlier writes have reached all of their replicas."""

@@ -23,12 +23,23 @@ class Failure(Exception):
     """A step that did not complete, so that its test or benchmark cannot continue."""
 
 
+class Pending:
+    """A false result of a condition, with the reason that `wait_until` reports at its timeout."""
+
+    def __init__(self, reason):
+        self.reason = reason
+
+    def __bool__(self):
+        return False
+
+
 def wait_until(what, condition, timeout=TIMEOUT, pause=0.1):
     """Polls until `condition` returns a true value, and returns that value."""
     deadline = time.monotonic() + timeout
     while not (value := condition()):
         if time.monotonic() > deadline:
-            raise Failure(f"timed out after {timeout} s waiting until {what}")
+            reason = f": {value.reason}" if isinstance(value, Pending) else ""
+            raise Failure(f"timed out after {timeout} s waiting until {what}{reason}")
         time.sleep(pause)
     return value
 

@@ -1,0 +1,61 @@
+import Glibc
+import Testing
+
+extension ClusterTests {
+    @Suite("Failures that the harness of the cluster tests reports")
+    struct Harness {
+        private static func failure(of wait: () async throws -> Void) async -> String {
+            do { try await wait() } catch { return "\(error)" }
+            return "no failure"
+        }
+
+        @Test("the wait for a node that has exited ends with its exit status and its last words")
+        func exit() async throws {
+            try await ProcessCluster.run(1, arguments: ["--no-such-flag"], starting: false) {
+                cluster in
+                try cluster.start(0)
+                let text = await Self.failure { try await cluster.waitReady() }
+                #expect(text.hasPrefix("n1 exited with status 2: "))
+                #expect(cluster.state(of: 0) == "n1 has exited with status 2")
+            }
+        }
+
+        @Test("the wait for a node that runs ends with its last answer to /readyz")
+        func notReady() async throws {
+            try await ProcessCluster.run(3, starting: false) { cluster in
+                try cluster.start(0)
+                try await eventually("n1 listens") { try cluster.http(0, "/livez").status == 200 }
+                let text = await Self.failure {
+                    try await cluster.waitReady([0], within: .milliseconds(100))
+                }
+                #expect(text.contains("n1 is ready: /readyz answers 503 "))
+                #expect(cluster.state(of: 0).hasPrefix("n1 answers /readyz with 503 "))
+            }
+        }
+
+        @Test("a wait does not report an error that a later poll no longer had")
+        func outdatedError() async {
+            var polls = 0
+            let text = await Self.failure {
+                try await eventually("never", within: .milliseconds(100)) { () -> Bool in
+                    polls += 1
+                    if polls == 1 { throw HarnessError("connection refused") }
+                    return false
+                }
+            }
+            #expect(text.hasSuffix(": never"))
+        }
+
+        @Test("a crash of a node ends any wait")
+        func crash() async throws {
+            try await ProcessCluster.run(1) { cluster in
+                let pid = try cluster.process(0).pid
+                // The Swift runtime prints a backtrace for the first signal, and then continues.
+                let text = await Self.failure {
+                    try await eventually("never") { kill(pid, SIGABRT) != 0 }
+                }
+                #expect(text == "n1 crashed with signal \(SIGABRT)")
+            }
+        }
+    }
+}
