@@ -9,6 +9,7 @@ cluster through CACHE_HOST, CACHE_CA, CACHE_TOKEN and CACHE_ZONE.
 import collections
 import itertools
 import json
+import math
 import os
 import re
 import subprocess
@@ -19,7 +20,7 @@ import urllib.parse
 
 from harness import BINARY, run, wait_until
 
-from .soak_clients import CONNECTION_ERRORS, Client
+from .soak_clients import Client
 from .soak_cluster import SERVICE_NAME
 
 CUSTOMERS, ROWS, UPDATED_SHARE, BUCKET_TIME = 1000, 32, 0.02, 10
@@ -46,10 +47,19 @@ class Customers:
 
 
 class Bucket:
-    """The requests of `BUCKET_TIME` seconds of the trace. A failed read counts as a miss."""
+    """The requests of `BUCKET_TIME` seconds of the trace. A failed read counts as a miss.
+
+    `early_misses` are the misses of reads that began before the application had stored the value
+    after an earlier miss. They grow with the latency, and no cache can avoid them.
+    """
 
     def __init__(self):
-        self.reads, self.hits, self.reference_hits, self.errors, self.seconds = 0, 0, 0, [], []
+        self.reads = 0
+        self.hits = 0
+        self.early_misses = 0
+        self.reference_hits = 0
+        self.errors = []
+        self.seconds = []
 
     def percent(self, count):
         return 100 * count / max(1, self.reads)
@@ -75,6 +85,8 @@ class Application(Client):
         self.revisions, self.writing = {}, {}
         # The revisions whose writes have failed, and so may be applied at any time.
         self.uncertain = set()
+        # By key, when the write that followed its last miss ended; infinite until it has.
+        self.refilled_at = {}
 
     def run(self):
         threading.Thread(target=self.guarded, args=[self.receive], daemon=True).start()
@@ -130,6 +142,8 @@ class Application(Client):
             self.revisions[request.key] = request.revision
         else:
             self.uncertain.add(request.revision)
+        if self.refilled_at.get(request.key) == math.inf:
+            self.refilled_at[request.key] = time.time()
         del self.writing[request.key]
 
     def finish_read(self, request, text):
@@ -141,6 +155,9 @@ class Application(Client):
             self.judge("read", request, int(revision), email.decode())
             if text != self.document(request.key, int(revision), email.decode()):
                 self.violate(f"{self.label} read a damaged value of {request.key}: {text[:200]}")
+        elif text is not None:
+            request.bucket.early_misses += request.started < self.refilled_at.get(request.key, 0)
+            self.refilled_at[request.key] = math.inf
         if not text or self.random.random() < UPDATED_SHARE:
             self.write(request.key, request.bucket)
 
@@ -172,12 +189,7 @@ class FieldSearch(Client):
         query = urllib.parse.urlencode(dict(
             pattern="", jsonpath=next(self.paths)(), fields="revision,email", consistency="quorum"))
         started, revisions = time.time(), [dict(each.revisions) for each in self.applications]
-        try:
-            with self.cluster.request(self.live_node(), f"/v1/grep?{query}") as response:
-                *hits, summary = map(json.loads, response.read().splitlines())
-        except (*CONNECTION_ERRORS, ValueError):
-            hits, summary = [], {}
-        self.counts[f"{'complete' if summary.get('complete') else 'incomplete'} field greps"] += 1
+        hits, _ = self.search(query, "field greps")
         for hit, (application, known) in itertools.product(hits, zip(self.applications, revisions)):
             if hit["key"].startswith(application.prefix):
                 key = int(hit["key"].removeprefix(application.prefix))

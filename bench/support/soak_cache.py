@@ -146,18 +146,25 @@ class CacheRun(Run):
         first = (number * self.options.round_time + EVENT_DELAY) // BUCKET_TIME
         return application.buckets[first:-1][:self.options.round_time // BUCKET_TIME]
 
-    def cost(self, application, number):
+    def cost(self, application, number, counts_early_misses=False):
         """Returns the points of hit ratio that the worst bucket lacks against the minute before.
 
-        The changes of the reference cache's hit ratio are subtracted.
+        The changes of the reference cache's hit ratio are subtracted. That cache is filled at the
+        moment of a miss, so it has no early misses.
         """
-        def leads(buckets):
-            return [each.percent(each.hits - each.reference_hits) for each in buckets]
+        def lead(bucket):
+            excused = 0 if counts_early_misses else bucket.early_misses
+            return bucket.percent(bucket.hits + excused - bucket.reference_hits)
 
         if number == 0:
             return 0
         before = self.buckets(application, number - 1)[-60 // BUCKET_TIME:]
-        return statistics.mean(leads(before)) - min(leads(self.buckets(application, number)))
+        worst = min(map(lead, self.buckets(application, number)))
+        return statistics.mean(map(lead, before)) - worst
+
+    def round_at(self, moment):
+        """Returns the number of the round whose event was the last to begin."""
+        return max(0, int((moment - self.start - EVENT_DELAY) // self.options.round_time))
 
     def errors(self, application, number):
         return [error for bucket in self.buckets(application, number) for error in bucket.errors]
@@ -168,6 +175,7 @@ class CacheRun(Run):
             row = {"round": f"{number} {event}", "event s": round(seconds)}
             for each in self.applications:
                 row[f"{each.label} cost"] = round(self.cost(each, number), 1)
+                row[f"{each.label} dip"] = round(self.cost(each, number, True), 1)
                 row[f"{each.label} errors"] = len(self.errors(each, number))
             rows.append(row | {
                 "full %": round(100 * samples[-1].fill),
@@ -176,19 +184,29 @@ class CacheRun(Run):
                 "node %": round(max(each.node for each in samples), 1),
                 "swift MB": round(max(each.swift for each in samples), 1)})
         print_table(
-            f"Rounds; a cost is the points of hit ratio lost in the worst {BUCKET_TIME} s",
+            f"Rounds; a dip is the points of hit ratio lost in the worst {BUCKET_TIME} s, and a cost"
+            " is the same without the misses of keys that were being written after a miss",
             list(rows[0]), [list(row.values()) for row in rows])
         planned = [n for n, (event, *_) in enumerate(self.rounds) if event not in ("fill", "loss")]
-        errors = [error for number in planned for error in self.errors(self.swift, number)]
         super().report(goals, REQUIRED)
         for each in self.applications:
             for error in [error for bucket in each.buckets for error in bucket.errors][:20]:
                 print(f"{each.label} failed at {error}")
-        goals.at_most("failed requests of the Swift client in planned changes", len(errors), 0)
+            goals.at_most(f"failed requests of {each.label.title()} in planned changes",
+                          sum(len(self.errors(each, number)) for number in planned), 0)
+        incomplete = [grep for client in self.clients for grep in client.incomplete_greps]
+        for started, summary in incomplete[:20]:
+            print(f"a grep in round {self.round_at(started)} was incomplete: {str(summary):.300}")
+        # A grep that begins just before the loss of a machine can be running when it happens.
+        goals.at_most("incomplete greps in planned changes", sum(
+            self.round_at(started) in planned and self.round_at(started + EVENT_DELAY) in planned
+            for started, _ in incomplete), 0)
         goals.at_most("points of hit ratio lost in a planned change", max(
             self.cost(each, number) for each in self.applications for number in planned), 5)
-        goals.at_least(
-            "least full at the end of a round, %", min(row["full %"] for row in rows[1:]), 85)
+        # After a round that adds memory, the cache is as full as the clients had time to make it.
+        goals.at_least("least full after a round that adds no memory, %", min(
+            row["full %"] for row, (event, *_) in zip(rows, self.rounds)
+            if event not in ("fill", "grow", "enlarge")), 85)
         goals.at_least("fewest compressed values", min(row["compressed"] for row in rows[1:]), 1)
         goals.at_least("fewest witnessed MB", min(row["witnessed MB"] for row in rows[1:]), 1)
         for name in MEMORY:

@@ -13,6 +13,7 @@ import traceback
 
 from harness import Failure, ReplyError
 
+from .soak_cluster import GREP_TIMEOUT
 from .soak_model import EXPIRY_MARGIN, TYPES, Key
 
 CONNECTION_ERRORS = (OSError, Failure, http.client.HTTPException)
@@ -42,6 +43,8 @@ class Client(threading.Thread):
         self.cluster, self.rate, self.stopping = cluster, rate, threading.Event()
         self.counts, self.violations = collections.Counter(), []
         self.random, self.connections = random.Random(0), {}
+        # The start time and the summary, or the error, of each grep that was not complete.
+        self.incomplete_greps = []
 
     def run(self):
         self.guarded(self.repeat)
@@ -82,6 +85,21 @@ class Client(threading.Thread):
         if isinstance(reply, ReplyError):
             self.counts[f"failed with {reply.split()[0]}"] += 1
         return reply
+
+    def search(self, query, kind):
+        """Returns the hits of a grep over HTTP, and whether it was complete."""
+        started = time.time()
+        try:
+            with self.cluster.request(self.live_node(), f"/v1/grep?{query}", GREP_TIMEOUT) as reply:
+                *hits, summary = map(json.loads, reply.read().splitlines())
+        except (*CONNECTION_ERRORS, ValueError) as error:
+            hits = []
+            summary = {"error": repr(error)}
+        is_complete = summary.get("complete", False)
+        self.counts[f"{'complete' if is_complete else 'incomplete'} {kind}"] += 1
+        if not is_complete:
+            self.incomplete_greps.append((started, summary))
+        return hits, is_complete
 
 
 class Worker(Client):
@@ -184,16 +202,11 @@ class Worker(Client):
     def grep(self):
         """Checks that a search returns the current values of the strings, and no others."""
         started = time.time()
-        target = f"/v1/grep?pattern=seq%3D%5Cd%2B&prefix={self.prefix}string:&consistency=quorum"
-        try:
-            with self.cluster.request(self.live_node(), target) as response:
-                *hits, summary = map(json.loads, response.read().splitlines())
-        except (*CONNECTION_ERRORS, ValueError):
-            hits, summary = [], {}
-        self.counts["complete greps" if summary.get("complete") else "incomplete greps"] += 1
+        query = f"pattern=seq%3D%5Cd%2B&prefix={self.prefix}string:&consistency=quorum"
+        hits, is_complete = self.search(query, "greps")
         found = {hit["key"]: hit["text"].encode() for hit in hits}
         for key in itertools.chain(self.keys, self.deleted):
-            if key.kind.name == "string" and (key.name in found or summary.get("complete")):
+            if key.kind.name == "string" and (key.name in found or is_complete):
                 self.judge("grep", key, found.pop(key.name, None), started)
         for name in found:
             self.violate(f"a grep found {name}, which was deleted long ago")

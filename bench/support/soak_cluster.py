@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import http.server
 import json
+import socket
 import ssl
 import threading
 
@@ -16,6 +17,8 @@ from .zones import ADDRESSES, CLIENT_ADDRESS, SEED_NAME, ZonedCluster
 SERVICE_NAME = "cache.test"
 # Seconds after which a client gives up on a machine that has gone silent.
 TIMEOUT = 10
+# A grep without hits sends nothing until it ends, and may take ten minutes (docs/guides/grep.md).
+GREP_TIMEOUT = 600
 
 
 class SecureCluster(ZonedCluster):
@@ -66,10 +69,19 @@ class SecureCluster(ZonedCluster):
         return connection
 
     @contextlib.contextmanager
-    def request(self, node, target):
-        """Yields the unread response to a GET. Its status must be 200."""
+    def request(self, node, target, timeout=TIMEOUT):
+        """Yields the unread response to a GET. Its status must be 200.
+
+        Whatever the `timeout` of a read, TCP keepalive notices a silent machine within `TIMEOUT`.
+        """
         client = http.client.HTTPSConnection(node.ip, node.http, timeout=TIMEOUT, context=self.tls)
         with contextlib.closing(client):
+            client.connect()
+            client.sock.settimeout(timeout)
+            client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for option, value in [(socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 2),
+                                  (socket.TCP_USER_TIMEOUT, 1000 * TIMEOUT)]:
+                client.sock.setsockopt(socket.IPPROTO_TCP, option, value)
             client.request("GET", target, None, {"Authorization": f"Bearer {self.tokens['read']}"})
             with client.getresponse() as response:
                 if response.status != 200:
