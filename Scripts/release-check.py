@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs every check of a release in parts, and records each result in a report.
 
-The report is the only state: a part that has passed on the current commit is not run again.
+The report is the only state: a part that has passed on the release's commit is not run again.
+That is the last commit that has changed more than documents, benchmarks and tests.
 Several processes may run different parts at once. See docs/internals/releasing.md.
 """
 
@@ -20,6 +21,11 @@ import sys
 import time
 
 REPORT = ".build/release-check/report.md"
+# The committed copy, from which a clone without a report of its own continues.
+PUBLISHED_REPORT = pathlib.Path("docs/internals/release-report.md")
+# Pathspecs of the files that make up a release, and of those that its test tools are built from.
+RELEASED_FILES = [".", *(f":!{path}" for path in ("docs", "Tests", "bench", "findings", "*.md"))]
+TOOL_FILES = ["Tests/Simulation", "Tests/grepvine-sim", "bench/library"]
 WORK, CHECKED = pathlib.Path(".build/release-check"), pathlib.Path(".build/checked/release")
 SEED_PARTS, SEEDS_PER_PART, SCHEDULES = 5, 1000, 50_000
 PASSED = "passed"
@@ -36,6 +42,10 @@ Result = collections.namedtuple("Result", "commit outcome minutes summary")
 
 def git(*arguments):
     return subprocess.check_output(["git", *arguments], text=True).strip()
+
+
+def last_commit(paths):
+    return git("log", "-1", "--format=%H", "--", *paths)[:12]
 
 
 def version():
@@ -95,18 +105,18 @@ def locked(path):
         yield file
 
 
-def build_products(commit):
-    """Returns a directory with the packages, the unpacked archive and the test tools of a commit.
+def build_products(head):
+    """Returns a directory with the packages, the unpacked archive and the test tools.
 
     They are copies, so that a long part can continue while a later commit is built.
     """
-    products = WORK / commit
+    products = WORK / f"{last_commit(RELEASED_FILES)}-{last_commit(TOOL_FILES)}"
     if not products.exists():
         with locked(WORK / "lock"):
             if not products.exists():
                 subprocess.run(["make", "release-all"], check=True)
                 subprocess.run(["make", "dist"], check=True)
-                require_checked_out(commit)
+                require_checked_out(head)
                 copy_products(products)
     return products.resolve()
 
@@ -122,28 +132,23 @@ def copy_products(destination):
     partial.rename(destination)
 
 
-def is_checked_out(commit):
-    """Returns whether the work tree equals a commit."""
-    comparison = subprocess.run(
-        ["git", "diff", "--quiet", commit, "--"], stderr=subprocess.DEVNULL)
-    return comparison.returncode == 0 and not git("ls-files", "--others", "--exclude-standard")
-
-
 def require_checked_out(commit):
-    if not is_checked_out(commit):
+    """Exits unless the work tree equals a commit."""
+    comparison = subprocess.run(["git", "diff", "--quiet", commit, "--"])
+    if comparison.returncode or git("ls-files", "--others", "--exclude-standard"):
         sys.exit(f"the work tree differs from {commit}; commit the changes and start again")
 
 
-def run_part(part, commit, log_path):
+def run_part(part, commit, head, log_path):
     environment = dict(os.environ)
     if "$PRODUCTS" in part.command:
-        environment["PRODUCTS"] = str(build_products(commit))
+        environment["PRODUCTS"] = str(build_products(head))
     start = time.monotonic()
     with open(log_path, "w") as log:
         code = subprocess.call(part.command, shell=True, env=environment,
                                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     if not part.is_detached:
-        require_checked_out(commit)
+        require_checked_out(head)
     output = log_path.read_text(errors="replace")
     summary = re.findall(part.summary, output, re.M)
     skipped = re.findall(r"^SKIPPED .*", output, re.M)
@@ -176,7 +181,8 @@ def format_report(results, names):
     return f"""{heading()}
 `make release-check` last wrote this page on {time.strftime("%F")}, on {platform.machine()} with \
 {os.cpu_count()} cores.
-docs/internals/releasing.md describes the parts, and docs/reference/untested.md what none covers.
+[Releases](releasing.md#the-release-check) describes the parts, and
+[What was never tried](../reference/untested.md) lists what none of them covers.
 
 - Parts that failed: {listing(name for name in ran if ran[name].outcome != PASSED)}.
 - Parts that were not run: {listing(name for name in names if name not in ran)}.
@@ -207,16 +213,21 @@ def select(names, patterns):
 
 def main(patterns, report):
     """Runs the selected parts, and returns whether all of them passed."""
-    commit = git("rev-parse", "--short=12", "HEAD")
+    commit = last_commit(RELEASED_FILES)
     parts, failed = all_parts(commit), []
     WORK.mkdir(parents=True, exist_ok=True)
+    if PUBLISHED_REPORT.exists() and not os.path.exists(report):
+        shutil.copy(PUBLISHED_REPORT, report)
     for name in select(parts, patterns):
-        require_checked_out(commit)
+        head = git("rev-parse", "--short=12", "HEAD")
+        require_checked_out(head)
+        if last_commit(RELEASED_FILES) != commit:
+            sys.exit(f"the release has changed since {commit}; start again")
         result = update_report(report, parts, {}).get(name)
-        if not (result and result.outcome == PASSED and is_checked_out(result.commit)):
+        if not (result and result.outcome == PASSED and result.commit == commit):
             log_path = WORK / f"{name}.log"
             print(f"{name}: started at {time.strftime('%T')}; the log is {log_path}", flush=True)
-            result = run_part(parts[name], commit, log_path)
+            result = run_part(parts[name], commit, head, log_path)
             update_report(report, parts, {name: result})
         print(f"{name}: {result.outcome} on {result.commit}: {result.summary}", flush=True)
         if result.outcome != PASSED:

@@ -40,14 +40,25 @@ def test_a_passed_part_runs_again_only_after_a_change():
     first = commit()
     assert check("model") == (0, ["model"])
     REPORT.write_text(REPORT.read_text() + (notes := "\n## Exceptions\n\nNone.\n"))
-    second = commit()
+    for path in "docs/page.md", "README.md", "Tests/test.py", "bench/results/run.txt":
+        require("install", "-D", "/dev/null", path)
+    commit()
     assert check("model", "fuzz") == (0, ["fuzz"])
     assert f"| `model` | {first} | passed |" in REPORT.read_text()
-    third = commit(SUMMARIES + "changed\n")
+    second = commit(SUMMARIES + "changed\n")
     assert check("mod*") == (0, ["model"])
-    assert f"| `model` | {third} | passed |" in REPORT.read_text()
-    assert f"| `fuzz` | {second} | passed |" in REPORT.read_text()
+    assert f"| `model` | {second} | passed |" in REPORT.read_text()
+    assert f"| `fuzz` | {first} | passed |" in REPORT.read_text()
     assert REPORT.read_text().endswith(" |\n" + notes)
+
+
+def test_another_clone_continues_from_the_committed_report():
+    commit()
+    check("model")
+    require("install", "-D", REPORT, "docs/internals/release-report.md")
+    commit()
+    REPORT.unlink()
+    assert check("model", "fuzz") == (0, ["fuzz"])
 
 
 @pytest.mark.parametrize("output", [SUMMARIES + "model fails\n", "2 targets\n"])
