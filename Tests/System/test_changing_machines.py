@@ -1,11 +1,16 @@
 """Clusters whose nodes start, stop and fail while no administrative command is run."""
 
+import contextlib
+import functools
 import json
 import os
 import pathlib
 import signal
 
 import pytest
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from harness import (
     BINARY, Cluster, Connection, Node, ReplyError, call, repeating, require, run, wait_until)
@@ -230,3 +235,37 @@ def test_a_node_that_restarts_during_its_leave_joins_again(new_cluster):
     wait_until("the leave ends", lambda: first.metrics()["topology_members"] == 2)
     cluster.await_members()
     assert read(third) == {b"x" * 20_000}
+
+
+@pytest.mark.parametrize("persistent", [False, True], ids=["cache", "store"])
+def test_a_pool_without_retries_loses_no_command_when_its_node_stops(new_cluster, persistent):
+    cluster = new_cluster(*([] if persistent else CACHE), persistent=persistent)
+    nodes = cluster.start(3)
+    increments = []
+
+    class Balanced(redis.Connection):
+        """Connects to the first node that accepts, like a client of a name with many addresses."""
+
+        def _connect(self):
+            for node in nodes:
+                self.port = node.resp
+                with contextlib.suppress(ConnectionRefusedError):
+                    return super()._connect()
+            raise ConnectionRefusedError("no node accepts a connection")
+
+    pool = redis.ConnectionPool(connection_class=Balanced, retry=Retry(NoBackoff(), 0))
+    client = redis.Redis(connection_pool=pool)
+
+    def increment(key):
+        assert client.set("page", "x" * 10_000)
+        increments.append(client.incr(key))
+
+    keys = [f"counter{number}" for number in range(4)]
+    with contextlib.ExitStack() as stack:
+        for key in keys:
+            stack.enter_context(repeating(functools.partial(increment, key), pause=0.001))
+        wait_until("the clients are busy", lambda: len(increments) > 200)
+        stop(cluster, nodes[0])
+        before = len(increments)
+        wait_until("the clients continue", lambda: len(increments) > before + 200, timeout=10)
+    assert sum(map(int, client.mget(keys))) == len(increments)
