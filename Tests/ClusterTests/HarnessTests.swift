@@ -51,10 +51,11 @@ extension ClusterTests {
             try await ProcessCluster.run(1) { cluster in
                 let pid = try cluster.process(0).pid
                 // The Swift runtime prints a backtrace for the first signal, and then continues.
+                // SIGABRT would not arrive: the node inherits the signal mask of this thread.
                 let text = await Self.failure {
-                    try await eventually("never") { kill(pid, SIGABRT) != 0 }
+                    try await eventually("never") { kill(pid, SIGTRAP) != 0 }
                 }
-                #expect(text == "n1 crashed with signal \(SIGABRT)")
+                #expect(text == "n1 crashed with signal \(SIGTRAP)")
             }
         }
     }
