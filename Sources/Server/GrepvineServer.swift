@@ -8,6 +8,7 @@ import GrepvineScan
 import GrepvineServices
 import GrepvineStorage
 package import GrepvineTransport
+import Synchronization
 
 /// A Grepvine node embedded in this process. A single event loop thread owns the node and its
 /// sockets.
@@ -128,6 +129,10 @@ public final class GrepvineServer: @unchecked Sendable {
     var stopDeadline: Instant?
     /// The first stage of a shutdown; nil before and after it.
     var redisDrain: RedisDrain?
+    /// False once the node has finished with its Redis clients. Its siblings read this.
+    let servesRedisClients = Atomic(true)
+    /// The other nodes of the process, if they all stop together.
+    var siblings: [GrepvineServer] = []
     var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package private(set) var failure: String?
@@ -319,6 +324,8 @@ public final class GrepvineServer: @unchecked Sendable {
         now = node.advanceClock(SystemClock.now())
         node.holdRequestsWhileConnecting()
         while !shouldExit { runIteration() }
+        servesRedisClients.store(false, ordering: .relaxed)
+        siblings = []
         close()
     }
 

@@ -15,6 +15,26 @@ extension ClusterTests {
             ]
         }
 
+        @Test("in a shutdown, an idle core serves the last command of another core's client")
+        func shutdown() async throws {
+            let ports = try LoopbackPort.consecutive(of: 6)
+            let directory = try TemporaryDirectory()
+            let process = try ServerProcess(
+                arguments(ports, 2, directory.path + "/data"), log: directory.path + "/log")
+            for port in ports[4...] {
+                try await process.waitReady("the node on port \(port)", httpPort: port)
+            }
+            let client = try RedisTestClient(port: ports[2])
+            try #require(try client.call("FLUSHALL") == .ok)
+            process.signal(SIGTERM)
+            try await eventually("the second core is stopping", within: .seconds(10)) {
+                try ProcessCluster.http(port: ports[5], "/readyz").status == 503
+            }
+            #expect(try client.call("FLUSHALL") == .ok)
+            client.socket.close()
+            #expect(try await eventually("it ends") { process.exitCode } == 0)
+        }
+
         @Test("each core serves its own keys and redirects others; data and core count persist")
         func twoCores() async throws {
             let ports = try LoopbackPort.consecutive(of: 6)

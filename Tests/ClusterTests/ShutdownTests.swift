@@ -86,5 +86,26 @@ extension ClusterTests {
                 #expect(counts.compactMap(\.self).reduce(0, +) == Int64(answered))
             }
         }
+
+        @Test("a pipeline that would outlast the shutdown ends with the reply to its last command")
+        func longPipeline() async throws {
+            try await Self.withCluster { cluster in
+                let client = try cluster.redis(0)
+                let commands = [["WATCH", "n"], ["MULTI"], ["INCR", "n"], ["EXEC"]]
+                let block = commands.flatMap { RedisTestClient.command($0) }
+                // The node reads on while the replies to these wait for the client.
+                let value = String(repeating: "x", count: 1 << 20)
+                try #require(try client.call("SET", "v", value) == .ok)
+                for _ in 0..<32 { try client.socket.write(RedisTestClient.command(["GET", "v"])) }
+                try client.socket.write(Array(repeatElement(block, count: 200_000).joined()))
+                try cluster.process(0).signal(SIGTERM)
+                let replies = try client.socket.readToEnd()
+                client.socket.close()
+                #expect(try await eventually("n1 exits") { try cluster.process(0).exitCode } == 0)
+                let answered = replies.count { $0 == UInt8(ascii: ":") }
+                #expect(answered > 0)
+                #expect(try cluster.redis(1).call("INCRBY", "n", "0").integer == Int64(answered))
+            }
+        }
     }
 }

@@ -29,6 +29,8 @@ package final class RedisConnection {
     let commandStats: CommandMonitoring
     /// Index in `RESPCommandSpec.table` of the most recent command, for CLIENT LIST.
     private var lastCommand: Int?
+    /// Set late in a shutdown. The commands that have started are completed, and no other starts.
+    package var discardsInput = false
     var state = ClientState() { didSet { gate.adopt(state) } }
     /// The command that the parser holds, because some of its requests have not been sent yet.
     private(set) var pendingCommand: PendingCommand?
@@ -144,7 +146,7 @@ package final class RedisConnection {
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
         guard input.count <= Self.maxPreparedInput, acceptsCommands, deferred.isEmpty,
-            gate.caller.isAuthenticated, !output.isBacklogged
+            gate.caller.isAuthenticated, !output.isBacklogged, !discardsInput
         else { return false }
         return parser.prepare(
             input, database: gate.database, readLevel: state.readLevel, node, into: &prefetches)
@@ -168,6 +170,7 @@ package final class RedisConnection {
 
     private func executeCommands(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
         guard resumePendingCommand(&input, node: node, output: &output) else { return }
+        guard !discardsInput else { return input.removeAll() }
         var batches = 0
         while acceptsCommands, !output.isBacklogged {
             // An inline command cannot be parsed twice, so it never waits.

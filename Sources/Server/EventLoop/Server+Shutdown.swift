@@ -4,12 +4,16 @@ import GrepvineEngine
 import GrepvineFrontends
 import GrepvineReplication
 import GrepvineTransport
+import Synchronization
 
 /// The first stage of a shutdown, in which a node finishes with its Redis clients while its peers
 /// still serve it.
 struct RedisDrain {
     /// When the node stops reading commands; nil once it has.
     var inputEnd: Instant?
+    /// When the node discards the commands that it has not started, because it could not answer
+    /// them all.
+    let executionEnd: Instant
     /// When the stage ends even if clients have not taken their replies.
     let deadline: Instant
 }
@@ -24,12 +28,19 @@ extension GrepvineServer {
     /// The interval at which the node looks whether its Redis clients have their replies.
     private static let drainCheckInterval = Duration.milliseconds(10)
 
+    /// Makes each of the nodes of one process serve the others until they have all finished with
+    /// their Redis clients. Call before the nodes run.
+    package static func shutDownTogether(_ servers: [GrepvineServer]) {
+        for server in servers { server.siblings = servers.filter { $0 !== server } }
+    }
+
     /// Makes the node unready, refuses new Redis connections, and begins to close the open ones.
     func beginShutdown() {
         guard stopDeadline == nil else { return }
         let inputEnd = now.instant + Self.lastCommandWait
+        let timeout = node.context.timeouts.operation
         let drain = RedisDrain(
-            inputEnd: inputEnd, deadline: inputEnd + node.context.timeouts.operation)
+            inputEnd: inputEnd, executionEnd: inputEnd + timeout / 2, deadline: inputEnd + timeout)
         redisDrain = drain
         stopDeadline = drain.deadline + Self.finishTimeout
         node.isShuttingDown = true
@@ -60,7 +71,14 @@ extension GrepvineServer {
         guard let drain = redisDrain else { return }
         if let inputEnd = drain.inputEnd, inputEnd <= now.instant { endRedisInput() }
         let open = redisSessions.filter { $0.lingerDeadline == nil }
-        guard !open.isEmpty, now.instant < drain.deadline else { return beginLeaving() }
+        guard now.instant < drain.deadline else { return beginLeaving() }
+        guard !open.isEmpty else {
+            servesRedisClients.store(false, ordering: .relaxed)
+            let isNeeded = siblings.contains { $0.servesRedisClients.load(ordering: .relaxed) }
+            if !isNeeded { beginLeaving() }
+            return
+        }
+        if drain.executionEnd <= now.instant { endRedisExecution(of: open) }
         let blocked = open.filter { $0.resp?.isBlocked == true }
         if !blocked.isEmpty { node.timeOutBlockedCommands(of: Set(blocked.map(\.id))) }
     }
@@ -75,6 +93,16 @@ extension GrepvineServer {
                 session.drainState = .answering
                 markDirty(session)
             }
+        }
+    }
+
+    /// Discards the input of connections from now on. A client that sends its whole pipeline before
+    /// it reads can then finish, and take its replies.
+    private func endRedisExecution(of sessions: [ServerSession]) {
+        for session in sessions where session.resp?.discardsInput == false {
+            session.resp?.discardsInput = true
+            session.receive(node: node)
+            markDirty(session)
         }
     }
 

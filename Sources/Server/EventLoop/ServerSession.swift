@@ -22,8 +22,8 @@ final class ServerSession {
         /// A Redis connection whose commands are still read. `idleAt` is the number of bytes that
         /// it had received, if it was idle when the shutdown began.
         case reading(idleAt: UInt64?)
-        /// The client receives its outstanding replies. A Redis connection is no longer read, and
-        /// an RPC connection starts no new request.
+        /// The client receives its outstanding replies. A Redis connection receives no further
+        /// command, and an RPC connection starts no new request.
         case answering
     }
 
@@ -292,7 +292,7 @@ final class ServerSession {
     var shouldReadSocket: Bool {
         if budget.isWaiting { return false }
         if lingerDeadline != nil || connection.isNegotiating { return true }
-        if resp != nil, drainState == .answering { return false }
+        if drainState == .answering, resp?.discardsInput == false { return false }
         // An HTTP handler applies back-pressure by leaving the body in the input buffer.
         if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
         if wantsInput { return true }

@@ -30,6 +30,7 @@ extension Command {
             shutdown.set()
             for server in servers { server.stop() }
         }
+        GrepvineServer.shutDownTogether(servers)
         let threads = servers.map { $0.start() }
         if await DevCluster.waitUntilReady(servers, before: shutdown) {
             invocation.console.output.write(DevCluster.banner(servers))

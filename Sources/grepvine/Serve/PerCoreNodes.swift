@@ -70,6 +70,7 @@ enum PerCoreNodes {
 
     /// Runs all servers until shutdown is requested or one of them exits, which stops the others.
     static func run(_ servers: [GrepvineServer]) throws(CommandError) {
+        GrepvineServer.shutDownTogether(servers)
         let others = servers.dropFirst().map { server in
             WorkerThread(server.configuration.node.name) {
                 server.loop()
