@@ -100,6 +100,8 @@ extension ClusterTests {
                 try client.socket.write(Array(repeatElement(block, count: 200_000).joined()))
                 try cluster.process(0).signal(SIGTERM)
                 let replies = try client.socket.readToEnd()
+                // If the node's exit had ended the stream, the first of these would reset it.
+                for _ in 0..<2 { try client.socket.write(block) }
                 client.socket.close()
                 #expect(try await eventually("n1 exits") { try cluster.process(0).exitCode } == 0)
                 let answered = replies.count { $0 == UInt8(ascii: ":") }
