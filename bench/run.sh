@@ -17,7 +17,7 @@ for name in $names; do
     grep-cluster | index)
         [[ " $* " == *' --tree'* ]] || bench/corpus.sh "${CORPUS:-corpus}" ;;
     records) command -v jq >/dev/null || Scripts/install-packages.sh jq ;;&
-    documents | encoded | full-cache | mcp-grep | queue* | records | scan | soak | value-*)
+    documents | encoded | full-cache | mcp-grep | objects | queue* | records | scan | soak | value-*)
         python3 -c 'import ensurepip' 2>/dev/null || Scripts/install-packages.sh python3-venv
         [ -x .build/bench-venv/bin/pip ] || python3 -m venv .build/bench-venv
         .build/bench-venv/bin/pip install --quiet --requirement bench/requirements.txt
