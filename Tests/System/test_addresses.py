@@ -61,6 +61,9 @@ def test_a_node_keeps_the_addresses_of_its_peers_while_names_do_not_resolve(new_
     hosts = Hosts(tmp_path)
     hosts.publish(HOST)
     first, *others = hosts.start(new_cluster(), 3)
+    # A node without a log would have to recover from the other, whose address it cannot learn.
+    require(*hosts.prefix, BINARY, "set", "key", "value", "--consistency", "all",
+            "--server", f"{Hosts.NAME}:{first.rpc}")
     hosts.publish()
     for node in others:
         node.stop(signal.SIGKILL)
