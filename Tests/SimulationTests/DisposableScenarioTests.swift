@@ -300,6 +300,25 @@ struct DisposableScenarioTests {
         #expect(simulator.read(at: 0) == "[1]")
     }
 
+    @Test("a node that waits to be admitted joins the survivors that bypass their council")
+    func joinDuringBypass() {
+        let simulator = Simulator(
+            .scripted(nodes: 4, evictingMemory: 512 << 10), options: SimulationOptions())
+        for machine in simulator.machines {
+            machine.configuration.seeds = Array(simulator.addresses.prefix(3))
+            machine.configuration.expectedNodes = 3
+            machine.configuration.rebalance.autoRemoveAfter = .after(.seconds(3))
+            machine.configuration.rebalance.autoRemoveQuorum = .any
+        }
+        for index in 0..<3 { simulator.start(index) }
+        simulator.awaitMembers(3, on: [0, 1, 2])
+        simulator.crash(1)
+        simulator.crash(2)
+        simulator.start(3)
+        simulator.awaitMembers(2, on: [0, 3])
+        #expect(simulator.write(1, at: 3))
+    }
+
     @Test(
         "the only seed forms a second cluster, and then joins the first or is not ready (P5)",
         arguments: [NodeEviction.s3fifo, .noeviction])

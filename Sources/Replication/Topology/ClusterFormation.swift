@@ -256,10 +256,12 @@ extension ClusterFormation {
             }
             guard new.epoch > current.epoch else { return false }
         } else if new.clusterID != context.gossip.clusterID {
-            // Only its founders get a topology before they follow its cluster.
-            guard context.gossip.clusterID == NodeID.none, new.member(context.id) != nil else {
-                return false
-            }
+            // Only its founders get a topology before they follow its cluster, and the nodes that
+            // were waiting to be admitted when survivors bypassed the council.
+            let followed = context.gossip.clusterID
+            guard followed == NodeID.none || followed.high == new.clusterID.high,
+                new.member(context.id) != nil
+            else { return false }
         } else if let known = foreignTopology, known.epoch > new.epoch, !isForgotten(known, context)
         {
             // A member that lags behind may still list this node, which has left since.
