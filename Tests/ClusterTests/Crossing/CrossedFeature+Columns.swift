@@ -74,15 +74,19 @@ extension CrossedFeature {
     ) { cluster in
         // A group has 0.9 MB, so this writes twice the limit.
         for round in 0..<36 { try cluster.createGroup("round\(round)") }
+        // Eviction would continue in the background, and take keys that were just seen to exist.
+        try cluster.delete(
+            (30..<35).flatMap { round in ValueKind.all.map { $0.key(in: "round\(round)") } })
         try await cluster.awaitSync()
-        let evicted = try cluster.values.filter {
+        let written = cluster.values.filter(\.exists)
+        let evicted = try written.filter {
             try cluster.send([["EXISTS", $0.key]]) == [.integer(0)]
         }
         cluster.expectAbsent(evicted.map(\.key))
         for kind in ValueKind.all where !evicted.contains(where: { $0.kind == kind }) {
             cluster.fail(kind.key(in: "plain"), "no value of this kind was evicted")
         }
-        if evicted.count == cluster.model.count { cluster.fail(nil, "every key was evicted") }
+        if evicted.count == written.count { cluster.fail(nil, "every key was evicted") }
         for value in cluster.values { try cluster.checkContents(of: value) }
         // Make room, so that the writes of the shared steps evict nothing.
         try cluster.delete(cluster.values.map(\.key).filter { !$0.hasPrefix("round35:") })
