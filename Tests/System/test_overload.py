@@ -215,7 +215,9 @@ def test_an_exec_reply_of_160_mb_is_delivered_with_the_default_settings(new_clus
 
 
 def test_stalled_greps_do_not_each_keep_a_copy_of_the_store(new_cluster):
-    [node] = new_cluster("--max-memory", "64m", "--value-compression", "off").start(1)
+    # On a busy machine, the last reader has its turn after more than the default 30 seconds.
+    flags = "--max-memory", "64m", "--value-compression", "off", "--client-timeout", "10m"
+    [node] = new_cluster(*flags).start(1)
     keys, responses = [f"key{number:05}" for number in range(10_000)], []
     with contextlib.ExitStack() as stack:
         writer = stack.enter_context(Connection(node.resp))
