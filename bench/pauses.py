@@ -27,13 +27,13 @@ class Turns:
 
     def __init__(self, stack):
         self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.library = self.directory / "turns.so"
+        self.preloaded = self.directory / "turns.so"
         source = pathlib.Path(__file__).with_name("support") / "turns.c"
-        require("cc", "-O2", "-shared", "-fPIC", "-o", self.library, source)
+        require("cc", "-O2", "-shared", "-fPIC", "-o", self.preloaded, source)
 
     @contextlib.contextmanager
     def recording(self):
-        os.environ.update(LD_PRELOAD=str(self.library), LONGEST_TURN_DIRECTORY=str(self.directory))
+        os.environ.update(LD_PRELOAD=str(self.preloaded), LONGEST_TURN_DIRECTORY=str(self.directory))
         try:
             yield
         finally:
