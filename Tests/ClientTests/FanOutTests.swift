@@ -227,6 +227,28 @@ struct FanOutTests {
         }
     }
 
+    @Test("a failure is indefinite if an owner has stored an attempt that has lost (W4)")
+    func indefiniteAfterLostAttempt() async throws {
+        try await withOwners { client, cluster in
+            for node in ownersInOrder(cluster).dropFirst() {
+                node.onOwnerFrame { _ in .write(.promised) }
+            }
+            for node in cluster.nodes {
+                node.onRequest { exchange in
+                    guard case .set(_, _, _, _, _, _?) = exchange.request else {
+                        return .reply(.failure(.notApplied(.unavailable, "too few")))
+                    }
+                    return .reply(.failure(.notApplied(.conflict, "it has lost")))
+                }
+            }
+            let failure = await thrown {
+                try await client.allKeys.with(consistency: .quorum).set(Self.key, [1])
+            }
+            #expect(coordinatedRequests(cluster).count == 2)
+            #expect(failure?.code == .unavailable && failure?.isDefinite == false)
+        }
+    }
+
     @Test("a failure stays definite if every owner rejected the write")
     func definite() async throws {
         try await withOwners { client, cluster in

@@ -49,7 +49,7 @@ import Synchronization
     }
 
     /// The request to send. A retried write reuses the version of an attempt that may have been
-    /// applied (rule W4), until that attempt turns out to have had no effect.
+    /// applied (rule W4), until that attempt turns out to have lost.
     @safe private(set) var request: Request
     /// True if the client, not the application, made the write reuse an earlier attempt's version.
     private(set) var isAutomaticRetry = false
@@ -230,12 +230,12 @@ extension PendingCall {
     }
 
     /// Stops a retried write from reusing the version of an earlier attempt, once that attempt is
-    /// known to have had no effect. Returns true if the call is a new write again.
+    /// known to have lost. Returns true if the call is a new write again. A failure of it is still
+    /// indefinite, because an owner may have stored that attempt (rule W4).
     func unpinVersion() -> Bool {
         guard isAutomaticRetry else { return false }
         setVersion(nil)
         isAutomaticRetry = false
-        timestampFloor = nil
         return true
     }
 

@@ -336,6 +336,8 @@ package final class Node {
             deliver(outcome, of: key, for: purpose)
         case .writeFinished(let purpose, let partition, let outcome):
             deliver(outcome, in: partition, for: purpose)
+        case .acceptLost(let queue): atomicCommands.proposer.recordLostAttempt(of: queue, context)
+        case .transactionWriteLost(let id): transactions.recordLostAttempt(of: id, context)
         case .rewritten(let version, let original):
             let rewrite = RewriteTable.Rewrite(version: version, original: original)
             jobs.announce(rewrite, context, replica)
@@ -559,6 +561,7 @@ extension Node {
         context.spans.sessionClosed(session)
         context.noTouchSessions.remove(session)
         context.replies.releaseChunkedReads(of: session)
+        context.replies.forgetLostAttempts(of: session)
         callComponents(.sessionClosed(session))
         // This comes last, because it also releases what the components have not.
         context.releaseMemory(of: session)

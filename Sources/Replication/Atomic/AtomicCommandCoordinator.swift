@@ -149,6 +149,10 @@ package struct AtomicCommandCoordinator: ~Copyable {
         }
         let next = context.now.instant + Self.retryDelay
         switch failure.code {
+        case GrepvineError.lostCommand.code where !failure.isDefinite:
+            proposer.recordLostAttempt(of: pending.queued, context)
+            enter(.rejected, requestID)
+            retry(requestID, context, replica)
         case GrepvineError.lateCommand.code:
             context.metrics.lateCommands += 1
             let elapsed = context.now.instant - pending.sentAt.instant
@@ -402,6 +406,8 @@ package struct AtomicCommandCoordinator: ~Copyable {
         if !mayHaveBeenAlone, query.found == nil,
             others.allSatisfy({ query.replies[$0] == .rejected })
         {
+            // The replies are about the proposer's last attempt, and it may have made others.
+            proposer.recordLostAttempt(of: pending.queued, context)
             return retry(query.requestID, context, replica)
         }
         if owners.allSatisfy({ query.replies[$0] != nil }) { finishAsUnknown(pending, context) }

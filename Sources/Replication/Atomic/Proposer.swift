@@ -29,6 +29,8 @@ package struct Proposer: ~Copyable {
     private var received: Set<ForwardedCommandID> = []
     private var receivedBefore: Set<ForwardedCommandID> = []
     private var nextRotation = Instant.start
+    /// The forwarded commands of which a replica may have stored an attempt that has lost.
+    private var lostAttempts: Set<ForwardedCommandID> = []
 
     /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
     private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
@@ -600,6 +602,24 @@ package struct Proposer: ~Copyable {
         finishRound(of: queue, .failure(failure), context)
     }
 
+    /// Notes that a replica may have stored the result of a round that has lost (rule W4).
+    package mutating func recordLostAttempt(of queue: CommandQueue, _ context: NodeContext) {
+        for queued in queue.round.batch { recordLostAttempt(of: queued, context) }
+    }
+
+    /// Keeps a command that runs again from failing with "nothing was written".
+    mutating func recordLostAttempt(of queued: QueuedCommand, _ context: NodeContext) {
+        guard !queued.isRepeatable else { return }
+        switch queued.requester {
+        case .client(let id): context.replies.recordLostAttempt(of: id)
+        case .clients(let ids): for id in ids { context.replies.recordLostAttempt(of: id) }
+        case .write(let client): context.replies.recordLostAttempt(of: client.request)
+        case .peer(let id): lostAttempts.insert(id)
+        // No read at ONE and no change feed shows these records.
+        case .systemRecord, .lease, .fence, .transactionRecovery, .orphanCheck, .none: break
+        }
+    }
+
     /// Ends a round that has had no effect and never will. After a conflict it is tried again.
     private mutating func abortRound(
         of queue: CommandQueue, _ failure: GrepvineError, _ context: NodeContext,
@@ -900,7 +920,10 @@ package struct Proposer: ~Copyable {
         switch requester {
         case .client(let request): context.reply(response, to: request)
         case .clients(let requests): sendPipelineReplies(response, to: requests, context)
-        case .peer(let id): sendForwardReply(response, to: id.requestID, of: id.node, context)
+        case .peer(let id):
+            let hasLost = !lostAttempts.isEmpty && lostAttempts.remove(id) != nil
+            let response = hasLost && response.isRejection ? .failure(.lostCommand) : response
+            sendForwardReply(response, to: id.requestID, of: id.node, context)
         case .write(let client): client.finish(with: response, context)
         case .systemRecord(let request, let id):
             context.reply(request.response(from: response, context), to: id)
@@ -970,5 +993,16 @@ package struct Proposer: ~Copyable {
             scratch.write(raw: body)
         }
         _ = context.add(scratch.bytes, .forwardBatchReply, requestID, toPeerAt: peer)
+    }
+}
+
+extension Response {
+    /// Whether this response to a command says that the command was not executed.
+    fileprivate var isRejection: Bool {
+        switch self {
+        case .failure(let failure): failure.isDefinite
+        case .atomic(let reply, _): reply.needsHolder
+        default: false
+        }
     }
 }

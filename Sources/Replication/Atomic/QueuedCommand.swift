@@ -81,4 +81,9 @@ extension GrepvineError {
     /// The rejection of a command whose `maxBallot` has passed. Its node forwards it again.
     static let lateCommand = GrepvineError(
         .stale, cause: "the forwarded command ran too late", outcome: .notApplied)
+
+    /// The rejection of a forwarded command of which a replica may have stored an attempt that has
+    /// lost. Its node remembers that, and forwards it again (rule W4).
+    static let lostCommand = GrepvineError(
+        .stale, cause: "an attempt of the forwarded command has lost", outcome: .unknown)
 }

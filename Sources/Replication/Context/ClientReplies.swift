@@ -16,6 +16,9 @@ package final class ClientReplies {
     var unconfirmed: [RequestID: GrepvineKey] = [:]
     /// The blocking commands that are being run. Their results go to `BlockedClients`.
     package var attempts: Set<RequestID> = []
+    /// The requests of which a replica may have stored an attempt that has lost. A read at ONE or a
+    /// change feed can have seen it, so their failures are indefinite (rule W4).
+    private var lostAttempts: Set<RequestID> = []
     var budget: MemoryBudget
     package var sizes = ReplySizes()
     package var components = ComponentReplies()
@@ -31,7 +34,21 @@ package final class ClientReplies {
         (hasEffects ? valueBytes : 0) + fastPath.bytes
     }
 
+    func recordLostAttempt(of id: RequestID) { lostAttempts.insert(id.withoutTicket) }
+
+    func hasLostAttempt(_ id: RequestID) -> Bool { lostAttempts.contains(id.withoutTicket) }
+
+    /// Forgets the lost attempts of a closed connection, whose requests may end without a reply.
+    package func forgetLostAttempts(of session: UInt64) {
+        lostAttempts = lostAttempts.filter { $0.session != session }
+    }
+
     func add(_ response: Response, to id: RequestID, _ context: NodeContext) {
+        if !lostAttempts.isEmpty, lostAttempts.remove(id.withoutTicket) != nil,
+            case .failure(let failure) = response
+        {
+            return add(.failure(failure.indefinite), to: id, context)
+        }
         if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
             order.complete(id.keyOrderTicket, after: response)
         }

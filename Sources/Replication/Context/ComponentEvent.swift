@@ -78,6 +78,10 @@ package enum ComponentEvent {
     case transactionAccepted(TransactionID, GrepvineVersion, acks: Int)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
+    /// A round's accept has lost, but a replica may have stored it. Its outcome follows.
+    case acceptLost(CommandQueue)
+    /// The same for a write of a transaction.
+    case transactionWriteLost(TransactionID)
     /// A key is about to get a new version without a change of its value.
     indirect case rewritten(version: GrepvineVersion, original: GrepvineVersion)
     /// Requests one run of a blocking command, or of a transaction that has waited for a holder.

@@ -16,8 +16,6 @@ package struct ClientWrite {
     /// Whether the key had a value, for such a delete that is a plain write.
     var existed = true
     private var lostAttempts = 0
-    /// Whether a replica may have stored an earlier attempt.
-    private var mayHaveStored: Bool
 
     package init(
         _ request: RequestID, _ key: GrepvineKey, _ level: GrepvineConsistency,
@@ -29,7 +27,6 @@ package struct ClientWrite {
         self.level = level
         self.deadline = deadline
         self.version = version
-        mayHaveStored = version != nil
     }
 
     func finish(
@@ -61,7 +58,7 @@ package struct ClientWrite {
             level: level)
         var next = self
         next.lostAttempts += 1
-        next.mayHaveStored = mayHaveStored || !write.coordinator.isCertainlyAbsent
+        if !write.coordinator.isCertainlyAbsent { context.replies.recordLostAttempt(of: request) }
         let staysPlain =
             lostAttempts < (newer.isReadModifyWrite ? 1 : 3)
             && !context.needsRound(mutation, for: self)
@@ -74,6 +71,8 @@ package struct ClientWrite {
     private func response(
         to outcome: WriteCoordinator.Outcome, of write: WriteCoordinator, _ context: NodeContext
     ) -> Response {
+        /// Whether a replica may have stored an earlier attempt.
+        var mayHaveStored: Bool { version != nil || context.replies.hasLostAttempt(request) }
         var failure: GrepvineError
         switch outcome {
         case .written(let version, let acks):
@@ -118,9 +117,8 @@ package struct ClientWrite {
                     version: effect.contains(.written) ? version : .zero,
                     acks: level == .all ? owners : GrepvineConsistency.quorum.required(of: owners),
                     owners: owners, existed: effect.contains(.existed)))
-        } else if case .failure(let failure) = response {
+        } else if case .failure = response {
             context.metrics.writeFailures += 1
-            if mayHaveStored { response = .failure(failure.indefinite) }
         }
         context.reply(response, to: request)
     }

@@ -751,6 +751,12 @@ package struct WritePath: ~Copyable {
     ) {
         if case .failed(let failure) = outcome { write.span?.end(failure.code) }
         write.span?.end()
+        if case .conflict(_, isDefinite: true) = outcome, !write.coordinator.isCertainlyAbsent {
+            if case .atomic(let queue) = write.purpose { context.emit(.acceptLost(queue)) }
+            if case .transaction(let id, _) = write.purpose {
+                context.emit(.transactionWriteLost(id))
+            }
+        }
         switch write.purpose {
         case .client(let client):
             if case .written = outcome {

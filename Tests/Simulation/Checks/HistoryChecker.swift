@@ -117,6 +117,8 @@ package struct HistoryChecker {
     private var firstLines: [ValueBytes: GrepvineKey] = [:]
     private var observedWrites: Set<Int> = []
     private var failedWrites: Set<Int> = []
+    /// The calls that write a value and have not ended.
+    private(set) var openWrites: [(number: Int, key: GrepvineKey)] = []
     /// Each key's history for the linearizability check. The entry is nil for a key that is
     /// excluded because it has had an expiry or a write at ONE.
     private var registers: [GrepvineKey: LinearizabilityChecker?] = [:]
@@ -163,6 +165,7 @@ package struct HistoryChecker {
     private mutating func invoke(_ value: [UInt8], of key: GrepvineKey, _ number: Int) {
         let previous = writers.updateValue(number, forKey: ValueBytes(bytes: value))
         precondition(previous == nil, "every written value must be unique")
+        openWrites.append((number, key))
         for form in [value, EncodedValues.text(of: value)] {
             firstLines[ValueBytes(bytes: Array(form.prefix { $0 != 10 }))] = key
         }
@@ -176,6 +179,7 @@ package struct HistoryChecker {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
         completed += 1
+        openWrites.removeAll { $0.number == number }
         let call = calls[number]
         recordInRegister(outcome, of: call.operation, number)
         quorumGreps.complete(number, of: call.operation.key, outcome)
@@ -191,6 +195,11 @@ package struct HistoryChecker {
         case .entry, .written, .exchanged: succeeded += 1
         case .failed, .noReply: break
         }
+    }
+
+    /// Records that a replica stores a value, where a read at ONE or a change feed could find it.
+    package mutating func recordStored(_ value: [UInt8]) {
+        if let writer = writers[ValueBytes(bytes: value)] { observedWrites.insert(writer) }
     }
 
     /// Checks a read that was performed as part of another request, such as a grep.
@@ -358,7 +367,7 @@ extension HistoryChecker {
             if observedWrites.contains(number) {
                 reportViolation(
                     number, call,
-                    "write failed with \"nothing was written\", but its value has been read (W4)")
+                    "write failed with \"nothing was written\", but a replica had its value (W4)")
             }
         } else if let version = failure.version {
             setRemovalVersion(number, call.operation.key, version)

@@ -277,6 +277,18 @@ extension Simulator {
         checkedGreps += grep.reads.isEmpty ? 0 : 1
     }
 
+    /// Tells the history checker which of the writes in flight a node stores. A reader would
+    /// rarely find one that only a minority has, and that is soon overwritten.
+    func recordStoredValues(of process: SimulatedProcess) {
+        for (_, key) in checker.openWrites {
+            guard let stored = process.node.store.find(key),
+                process.recordedVersions.updateValue(stored.version, forKey: key) != stored.version,
+                let record = process.node.store.original(of: stored)
+            else { continue }
+            checker.recordStored(Array(record.value))
+        }
+    }
+
     /// Checks that each grep hit comes from a value that a client wrote. Hits may be stale while
     /// faults are active.
     func checkOrigin(of hits: [GrepHit], _ call: Int) {

@@ -107,6 +107,8 @@ final class SimulatedProcess {
     var witnessCount = 0
     /// The state of each key that the trace has last shown.
     var loggedStates: [GrepvineKey: String] = [:]
+    /// The last version of each key whose value the history checker was told of.
+    var recordedVersions: [GrepvineKey: GrepvineVersion] = [:]
 
     /// State of the outbound connection to one peer.
     struct Link {

@@ -289,6 +289,7 @@ extension Simulator {
         }
         collectSpans(of: process)
         countWitnesses(of: process)
+        recordStoredValues(of: process)
         followers.logStoredVersions(of: machine, process)
         sendFrames(of: process)
         guard !process.isStopping else { return crash(machine.index) }

@@ -252,7 +252,7 @@ extension Simulator {
     private func outcome(_ response: Response, of call: ClientCall) -> HistoryChecker.Outcome {
         switch response {
         // A failed retry proves nothing, because the first attempt may have been applied.
-        case .failure where call.isRetry: .noReply
+        case .failure where call.isRetry || call.timestampFloor != nil: .noReply
         case .entry(let entry): .entry(entry)
         case .written(let receipt): .written(receipt)
         case .atomic(.bytes(let bytes), let version): .exchanged(bytes, version)

@@ -293,14 +293,13 @@ extension Simulator {
         sendToNode(number)
     }
 
-    /// Sends a write as a new one if the attempt whose version it reused turns out to have had no
-    /// effect. Returns whether it did.
+    /// Sends a write as a new one if the attempt whose version it reused turns out to have lost.
+    /// Returns whether it did.
     func retryUnpinned(after response: Response, _ number: Int) -> Bool {
         guard case .failure(let failure) = response, failure.code == .conflict, failure.isDefinite,
             let request = calls[number].unpinnedRequest.take()
         else { return false }
         calls[number].payload = .request(request)
-        calls[number].timestampFloor = nil
         calls[number].isRetry = false
         sendToNode(number)
         return true
