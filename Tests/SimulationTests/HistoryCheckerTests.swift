@@ -212,6 +212,18 @@ struct HistoryCheckerTests {
         #expect(after.count == 1)
     }
 
+    @Test("a definite failure of a write that a replica has stored is a violation without a read")
+    func stored() {
+        let found = [true, false].map { isDefinite in
+            violations { builder in
+                let write = builder.begin(.set(value: Array("a".utf8), expiry: nil))
+                builder.checker.recordStored(Array("a".utf8))
+                builder.end(write, .failed(GrepvineError(.timedOut, "no", isDefinite: isDefinite)))
+            }
+        }
+        #expect(found.map(\.count) == [1, 0])
+    }
+
     @Test("too few or too many acks are a violation", arguments: [1, 4])
     func acks(_ count: Int) {
         let found = violations { builder in

@@ -43,6 +43,8 @@ package struct Transaction: Hashable, Sendable {
     /// The connection's next transactions, which may commit together with this one. If there are
     /// any, the reply is an array with the replies of this one and of those that have run.
     package var pipeline: [Transaction] = []
+    /// For a member of a `pipeline`, the number of its own request, in case it is submitted again.
+    package var requestNumber: UInt64?
 
     package enum Tracking: Sendable { case none, writes, readsAndWrites }
 

@@ -56,7 +56,8 @@ struct DeferredCommands {
             return (number, work)
         }
         if commands.count > 1 { transaction.pipeline.reserveCapacity(min(commands.count, window)) }
-        for case (_, .transaction(let next), _) in commands.prefix(window).dropFirst() {
+        for case (let number, .transaction(var next), _) in commands.prefix(window).dropFirst() {
+            next.requestNumber = number
             transaction.pipeline.append(next)
         }
         submitted = 1 + transaction.pipeline.count

@@ -927,7 +927,7 @@ extension RedisConnection {
             if case .listing(let selection) = collector.goal, var transaction = transactions[number]
             {
                 guard !collector.isFull else {
-                    node.context.perform(.reply(.failure(KeyCollector.replyTooLarge), request))
+                    node.context.reply(.failure(KeyCollector.replyTooLarge), to: request)
                     return true
                 }
                 transaction.listings[selection] = KeyListing(
@@ -1097,8 +1097,9 @@ extension RedisConnection {
             return node.run(script, RequestID(session: id, number: number))
         }
         transactions[number] = nil
-        for (number, response) in deferred.finish(with: response)
-        where !finishExec(response, number, node: node, output: &output) {
+        for (number, response) in deferred.finish(with: response) {
+            node.context.replies.forgetLostAttempt(of: RequestID(session: id, number: number))
+            if finishExec(response, number, node: node, output: &output) { continue }
             _ = queue.receive(.response(response), size: response.valueBytes, number)
         }
         flush(&output, node: node)

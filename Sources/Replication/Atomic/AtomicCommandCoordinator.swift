@@ -152,7 +152,7 @@ package struct AtomicCommandCoordinator: ~Copyable {
         case GrepvineError.lostCommand.code where !failure.isDefinite:
             proposer.recordLostAttempt(of: pending.queued, context)
             enter(.rejected, requestID)
-            retry(requestID, context, replica)
+            retry(requestID, minWindow: pending.window, context, replica)
         case GrepvineError.lateCommand.code:
             context.metrics.lateCommands += 1
             let elapsed = context.now.instant - pending.sentAt.instant
@@ -221,6 +221,9 @@ package struct AtomicCommandCoordinator: ~Copyable {
         invariant(
             pending.queued.isRepeatable || pending.state == .rejected || wasQueried, rule: "C6",
             "a command that is \(pending.state) may have been applied, and does not run again")
+        // A repeatable command may have been applied. For any other, the outcome query has covered
+        // only the last attempt of the failed proposer.
+        if pending.state != .rejected { proposer.recordLostAttempt(of: pending.queued, context) }
         guard context.now.instant < pending.queued.deadline else {
             return proposer.sendReply(pending.queued.requester, .failure(.queueTimeout), context)
         }
@@ -406,8 +409,6 @@ package struct AtomicCommandCoordinator: ~Copyable {
         if !mayHaveBeenAlone, query.found == nil,
             others.allSatisfy({ query.replies[$0] == .rejected })
         {
-            // The replies are about the proposer's last attempt, and it may have made others.
-            proposer.recordLostAttempt(of: pending.queued, context)
             return retry(query.requestID, context, replica)
         }
         if owners.allSatisfy({ query.replies[$0] != nil }) { finishAsUnknown(pending, context) }

@@ -609,7 +609,7 @@ package struct Proposer: ~Copyable {
 
     /// Keeps a command that runs again from failing with "nothing was written".
     mutating func recordLostAttempt(of queued: QueuedCommand, _ context: NodeContext) {
-        guard !queued.isRepeatable else { return }
+        guard queued.command.mayWrite, !queued.command.isNoOp else { return }
         switch queued.requester {
         case .client(let id): context.replies.recordLostAttempt(of: id)
         case .clients(let ids): for id in ids { context.replies.recordLostAttempt(of: id) }
@@ -999,10 +999,6 @@ package struct Proposer: ~Copyable {
 extension Response {
     /// Whether this response to a command says that the command was not executed.
     fileprivate var isRejection: Bool {
-        switch self {
-        case .failure(let failure): failure.isDefinite
-        case .atomic(let reply, _): reply.needsHolder
-        default: false
-        }
+        if case .failure(let failure) = self { failure.isDefinite } else { isDeclined }
     }
 }

@@ -38,14 +38,20 @@ package final class ClientReplies {
 
     func hasLostAttempt(_ id: RequestID) -> Bool { lostAttempts.contains(id.withoutTicket) }
 
+    /// Ends a request that has got its result without a reply of its own, as part of a pipeline.
+    package func forgetLostAttempt(of id: RequestID) {
+        if !lostAttempts.isEmpty { lostAttempts.remove(id.withoutTicket) }
+    }
+
     /// Forgets the lost attempts of a closed connection, whose requests may end without a reply.
     package func forgetLostAttempts(of session: UInt64) {
         lostAttempts = lostAttempts.filter { $0.session != session }
     }
 
     func add(_ response: Response, to id: RequestID, _ context: NodeContext) {
-        if !lostAttempts.isEmpty, lostAttempts.remove(id.withoutTicket) != nil,
-            case .failure(let failure) = response
+        // A request that was declined runs again under the same ID.
+        if !lostAttempts.isEmpty, !response.isDeclined,
+            lostAttempts.remove(id.withoutTicket) != nil, case .failure(let failure) = response
         {
             return add(.failure(failure.indefinite), to: id, context)
         }
@@ -127,6 +133,12 @@ extension RequestID {
 }
 
 extension Response {
+    /// Whether a proposer has left a command unexecuted, so that it runs again in another way.
+    var isDeclined: Bool {
+        guard case .atomic(.error(_, let code), _) = self else { return false }
+        return code == .needsTransaction || code == .needsHolder
+    }
+
     /// The approximate memory that the response takes, in bytes; nil for a failure.
     fileprivate var footprint: Int? {
         switch self {

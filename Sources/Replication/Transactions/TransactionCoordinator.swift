@@ -21,9 +21,6 @@ package struct TransactionCoordinator: ~Copyable {
     /// The transaction whose run is on the worker thread, even if it was cancelled.
     private var executing: TransactionID?
     private var nextProgressReport = Instant.start
-    /// The connections that will submit the rest of a pipeline again, as their next transaction,
-    /// after it was part of an attempt that has lost (rule W4).
-    private var sessionsWithLostPipelines: Set<UInt64> = []
 
     private static let maxSpare = 64
 
@@ -58,11 +55,6 @@ package struct TransactionCoordinator: ~Copyable {
         // The reservation is counted again below, unless the transaction is refused.
         if transaction.reservedBytes > 0 {
             context.budget.release(MemoryHolder(.transactions, request))
-        }
-        if !sessionsWithLostPipelines.isEmpty,
-            sessionsWithLostPipelines.remove(request.session) != nil
-        {
-            context.replies.recordLostAttempt(of: request)
         }
         guard context.requireClusterTime(request) else { return }
         let id = TransactionID(rawValue: context.nextID())
@@ -606,7 +598,6 @@ package struct TransactionCoordinator: ~Copyable {
     package mutating func sessionClosed(
         _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        sessionsWithLostPipelines.remove(session)
         let runs = transactions.values.filter { $0.request.session == session }
         for run in runs.sorted(by: { $0.id < $1.id }) {
             run.deadline = context.now.instant
@@ -1017,7 +1008,10 @@ extension TransactionCoordinator {
         guard case .writing(.keys, _, _) = run.stage else { return }
         context.replies.recordLostAttempt(of: run.request)
         for member in run.attempt.group.followers {
-            context.replies.recordLostAttempt(of: existing(member.id).request)
+            let request = existing(member.id).request
+            let number = member.transaction.requestNumber ?? request.number
+            context.replies.recordLostAttempt(
+                of: RequestID(session: request.session, number: number))
         }
     }
 
@@ -1130,7 +1124,7 @@ extension TransactionCoordinator {
     /// Replies to a transaction that has ended and to its followers, and returns them in order.
     ///
     /// - Parameter response: The leader's response. A failure applies to the followers too.
-    private mutating func reply(
+    private func reply(
         _ response: Response, to leader: RunningTransaction,
         followedBy followers: [TransactionGroup.Member], _ context: NodeContext
     ) -> [RunningTransaction] {
@@ -1146,11 +1140,6 @@ extension TransactionCoordinator {
             if case .atomic = response {
                 let reply = run.reply(from: leader.attempt.replies[start..<end], of: leader.attempt)
                 response = .atomic(reply, .zero)
-            }
-            if case .atomic = response, end - start <= run.transaction.pipeline.count,
-                context.replies.hasLostAttempt(run.request)
-            {
-                sessionsWithLostPipelines.insert(run.request.session)
             }
             context.budget.release(run.holder)
             context.reply(response, to: run.request)

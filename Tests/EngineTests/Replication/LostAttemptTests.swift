@@ -112,6 +112,36 @@ struct LostAttemptTests {
         #expect(cluster.client.proceed().hasPrefix(isRefused ? "-INDETERMINATE" : ":2\r\n"))
     }
 
+    @Test("a script that then needs a transaction keeps its lost attempt")
+    func declinedScript() {
+        let script = """
+            if redis.call('GET', KEYS[1]) == '1' then return redis.call('INCR', KEYS[1]) end
+            return redis.call('INCR', 'other')
+            """
+        send([["EVAL", script, "1", "k"]])
+        loseWrite(of: 0) {
+            _ = TestRedisClient(cluster.nodes[1]).send(TestRedisClient.command(["SET", "k", "7"]))
+            _ = cluster.exchange()
+        }
+        disconnectFirstNode()
+        let replies = cluster.client.proceed() + cluster.client.proceed()
+        #expect(replies.hasPrefix("-INDETERMINATE"))
+    }
+
+    @Test("a repeatable command is indefinite once its proposer has failed")
+    func repeatableCommand() {
+        let first = cluster.nodes[0]
+        let id = RequestID(session: 99, number: 1)
+        let request = Request.atomic(TagKey.named("t"), AtomicCommand(.invalidateTag))
+        first.node.handle(.request(request, id, deadline: nil), at: first.now)
+        pass(from: 0, to: 1)
+        disconnectFirstNode()
+        let outcomes = first.node.effects.compactMap { effect -> GrepvineError.Outcome? in
+            if case .reply(.failure(let failure), id) = effect { failure.outcome } else { nil }
+        }
+        #expect(outcomes == [.unknown])
+    }
+
     /// Starts a pipeline of transactions at the first node, and lets their common write lose.
     private func loseTransactions(count: Int) {
         // A block on one key would run as a round.
@@ -123,7 +153,7 @@ struct LostAttemptTests {
 
     private func disconnectFirstNode() {
         let first = cluster.nodes[0]
-        for peer in cluster.nodes[1...] {
+        for peer in cluster.nodes[1...].reversed() {
             first.node.handle(.linkDown(peer.node.id), at: first.now)
         }
         cluster.isolated = [0]
