@@ -281,7 +281,7 @@ extension Simulator {
     /// rarely find one that only a minority has, and that is soon overwritten.
     func recordStoredValues(of process: SimulatedProcess) {
         for (_, key) in checker.openWrites {
-            guard let stored = process.node.store.find(key),
+            guard let stored = process.node.store.find(key), !stored.isWitness, !stored.isStub,
                 process.recordedVersions.updateValue(stored.version, forKey: key) != stored.version,
                 let record = process.node.store.original(of: stored)
             else { continue }
