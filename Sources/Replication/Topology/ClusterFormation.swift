@@ -275,7 +275,7 @@ extension ClusterFormation {
         }
         let isDismissed = current.member(context.id).map { $0.state != .leaving } ?? false
         guard current.partitions(ownedBy: context.id).isEmpty,
-            !isDismissed || !context.areMembersDisposable
+            !isDismissed || !context.mayMembersBeDisposable
         else {
             handleRemoval(from: current, by: new, context)
             return false
@@ -304,7 +304,7 @@ extension ClusterFormation {
         guard !isRemoved else { return }
         isRemoved = true
         let wasLeaving = topology.member(context.id)?.state == .leaving
-        if !wasLeaving, context.areMembersDisposable {
+        if !wasLeaving, context.mayMembersBeDisposable {
             context.log(.warning, "rejoining", ["reason": "the cluster has removed this node"])
             return context.perform(.rejoin(through: new.members.map(\.address)))
         }

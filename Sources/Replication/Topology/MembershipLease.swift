@@ -169,6 +169,11 @@ extension NodeContext {
                 == true
     }
 
+    /// Like `areMembersDisposable`, but also true while gossip has yet to describe another member.
+    var mayMembersBeDisposable: Bool {
+        limits.eviction == .s3fifo && gossip.metadata.isDiskless && !knowsMemberWithDisk
+    }
+
     /// Whether gossip has shown that a member has a data directory. A node that has just started
     /// has not heard of every member yet.
     package var knowsMemberWithDisk: Bool {
