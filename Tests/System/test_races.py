@@ -23,6 +23,9 @@ WORKER_METRICS = [
     "disk_sync_duration_seconds_count", "disk_value_bytes", "journal_matched_documents_total",
     "compaction_copied_bytes_total"]
 DOCUMENTS = 4000
+# The sanitizer reports `UnsafeContinuation.resume(returning:)` if it runs before the task has
+# suspended, because it does not see the runtime's ordering (findings/swift-tsan-early-resume.sh).
+SUPPRESSIONS = "race_top:sScc6resume9returning\n"
 
 
 @pytest.fixture(scope="module")
@@ -35,7 +38,9 @@ def build():
 @pytest.fixture
 def reports(build, tmp_path, monkeypatch):
     """Returns a function that reads what the sanitizer has reported in any process of the test."""
-    monkeypatch.setenv("TSAN_OPTIONS", f"log_path={tmp_path}/race")
+    suppressions = tmp_path / "suppressions"
+    suppressions.write_text(SUPPRESSIONS)
+    monkeypatch.setenv("TSAN_OPTIONS", f"log_path={tmp_path}/race:suppressions={suppressions}")
     return lambda: "".join(path.read_text() for path in tmp_path.glob("race.*"))
 
 
@@ -110,6 +115,9 @@ def test_the_nodes_of_one_process_have_no_data_race(build, reports, new_cluster)
 
 
 def test_the_embedded_node_has_no_data_race(build, reports):
-    require(ROOT / "Tests/Tools/test.sh", build / "debug/race-tests", EMBEDDED_TESTS, timeout=1800,
-            env=os.environ | {"LONG_TESTS": "1"})
-    assert reports() == ""
+    try:
+        require(ROOT / "Tests/Tools/test.sh", build / "debug/race-tests", EMBEDDED_TESTS,
+                timeout=1800, env=os.environ | {"LONG_TESTS": "1"})
+    finally:
+        # A report also fails the command, whose output does not include it.
+        assert not reports(), reports()
