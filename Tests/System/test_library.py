@@ -132,7 +132,16 @@ def test_three_processes_compute_a_key_once(programs, spawn):
     holder = call(workers, "second")
     holder.process.kill()
     workers.remove(holder)
-    finish(workers, computing(workers, "second"), "second")
+    # A client waits for one holder at most, so each survivor computes for its own callers.
+    wait_until("both survivors compute", lambda: len(lines(workers, "computing second")) == 2)
+    for worker in workers:
+        finish([worker], worker, "second")
+    for worker in workers:
+        worker.lines.clear()
+        worker.send("call second 1")
+    wait_until("both calls have returned", lambda: len(lines(workers, "result second")) == 2)
+    [stored] = set(lines(workers, "result second"))
+    assert stored in [f"result second {worker.name}" for worker in workers]
     for worker in workers:
         worker.process.stdin.close()
     assert [worker.process.wait(60) for worker in workers] == [0, 0]
