@@ -30,12 +30,15 @@ extension RecordStore {
         var count = 0
         for partition in partitions where size < maxBytes {
             let before = (count: records.count, size: size)
-            var hasStubs = false
-            forEachRecord(in: partition) { record in
-                hasStubs = hasStubs || record.isStub
-                guard !record.isTombstone, !record.isStub else { return }
-                records.append(record)
-                size += record.size
+            var hasColdRecords = false
+            forEachRecord(in: partition) { indexed in
+                guard !indexed.isTombstone else { return }
+                if let record = fullRecordInMemory(of: indexed) {
+                    records.append(record)
+                    size += record.size
+                } else {
+                    hasColdRecords = true
+                }
             }
             guard size > 4 * maxBytes || firstBucket > 0 else {
                 count += 1
@@ -43,7 +46,8 @@ extension RecordStore {
             }
             guard count > 0 else {
                 // A file is searched by whole partitions.
-                let part = hasStubs ? nil : part(of: records, from: firstBucket, maxBytes: maxBytes)
+                let part =
+                    hasColdRecords ? nil : part(of: records, from: firstBucket, maxBytes: maxBytes)
                 return part ?? (firstBucket == 0 ? uncopiedSlice(partitionCount: 1) : nil)
             }
             records.removeLast(records.count - before.count)
@@ -55,7 +59,40 @@ extension RecordStore {
         }
         // Spilled values are searched in their files, which take no memory.
         let cold = hasColdValues ? snapshot().filter(\.isCold) : []
+        costlyInvariant(
+            hasAllValues(of: partitions.prefix(count), in: cold + copy), rule: "G2",
+            "a slice lacks a value of one of its partitions")
         return StoreSlice(segments: cold + copy, partitionCount: count, copiedBytes: size)
+    }
+
+    /// Returns nil if the record is only on disk. A segment stays in memory until its last record
+    /// has a stub, so a stub does not imply that.
+    private func fullRecordInMemory(of indexed: RecordView) -> RecordView? {
+        guard indexed.isStub else { return indexed }
+        return segments.states[indexed.coldAddress.segment].isCold ? nil : indexed.coldRecord
+    }
+
+    /// Whether each value of the partitions is in one of the snapshots. No file is read.
+    private func hasAllValues(of partitions: ArraySlice<Partition>, in snapshots: [SegmentSnapshot])
+        -> Bool
+    {
+        let serials = Set(snapshots.map(\.serial))
+        var missing: Set<[UInt8]> = []
+        for partition in partitions {
+            forEachRecord(in: partition) { record in
+                let isInFile =
+                    record.isStub
+                    && serials.contains(segments.states[record.coldAddress.segment].serial)
+                if !record.isTombstone, !isInFile { missing.insert(Array(record.key)) }
+            }
+        }
+        for snapshot in snapshots where !snapshot.isCold {
+            snapshot.forEachRecord { record in
+                missing.remove(Array(record.key))
+                return true
+            }
+        }
+        return missing.isEmpty
     }
 
     /// Copies the next buckets of a partition's records. Returns nil instead of beginning a

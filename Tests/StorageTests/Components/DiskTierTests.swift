@@ -31,6 +31,36 @@ struct DiskTierTests {
         #expect(test.record(record.key) == record)
     }
 
+    @Test(
+        "slices include a value with a stub while its segment is still in memory (G2)",
+        arguments: [1 << 20, 256])
+    func partlySpilledSegment(maxBytes: Int) throws {
+        let records = (0..<8).map {
+            Record(
+                key: GrepvineKey("{a}\($0)"), version: .at(1),
+                value: Array(repeating: 7, count: 500))
+        }
+        test.write(records)
+        for record in records.prefix(4) { try #require(try spill(record, force: true)) }
+        var keys: [[UInt8]] = []
+        var bucket = 0
+        repeat {
+            let next = test.store.slice(
+                of: [Partition(of: records[0].key)], from: bucket, maxBytes: maxBytes)
+            let slice = try #require(next)
+            #expect(slice.copiedBytes > 0)
+            for segment in slice.segments {
+                segment.forEachRecord { record in
+                    #expect(!record.isStub)
+                    keys.append(Array(record.key))
+                    return true
+                }
+            }
+            bucket = slice.nextBucket
+        } while bucket != 0
+        #expect(keys.sorted { $0.lexicographicallyPrecedes($1) } == records.map(\.key.bytes))
+    }
+
     @Test("a value that is no larger than its stub stays in memory")
     func smallValue() throws {
         let record = Record(key: "k", version: .at(1), value: [1])
