@@ -52,8 +52,8 @@ package struct SearchScheduler {
         let witnessedPartitions: PartitionSet
         let after: GrepPosition?
         let position: GrepPosition?
-        /// The ID of a confirmation, which shares nothing.
-        let confirmation: UInt64?
+        /// The ID of a confirmation or a slice. They select their own documents, and share nothing.
+        let exclusiveID: UInt64?
 
         init(_ task: SearchTask) {
             query = task.query
@@ -61,7 +61,7 @@ package struct SearchScheduler {
             witnessedPartitions = task.witnessedPartitions
             after = task.after
             position = task.position
-            confirmation = task.newerVersions == nil ? nil : task.id
+            exclusiveID = task.newerVersions != nil || task.isSlice ? task.id : nil
         }
     }
 

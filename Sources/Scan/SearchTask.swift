@@ -35,6 +35,8 @@ package struct SearchTask: Sendable {
     package var storedPartitions = Partition.count
     /// The requested partitions that have witnesses in the snapshot.
     package var witnessedPartitions = PartitionSet()
+    /// Whether the snapshot is a `StoreSlice`, which may have only a part of a partition.
+    package var isSlice = false
     /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
     /// retraction.
     package var newerVersions: [NewerVersion]?

@@ -1168,6 +1168,7 @@ extension GrepCoordinator {
             timeout: max(.zero, search.deadline - context.now.instant), context, replica)
         task.maxBytes = task.maxBytes.map { max(0, $0 - Int(clamping: sliced.work.scannedBytes)) }
         task.compiled = search.compiled
+        task.isSlice = true
         task.storedPartitions = max(1, copy.partitionCount)
         message.partitions.subtract(partitions)
         search.sliced?.begin(copy, task: task.id, declining: message.partitions)

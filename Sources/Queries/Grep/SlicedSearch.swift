@@ -67,14 +67,17 @@ struct SlicedSearch {
     mutating func add(_ report: SearchResultBatch) {
         work += report.work
         merge(report)
-        if report.state.isFinal, report.state != .complete {
-            interruption = report.state
-            unsearched = []
-            // The hits of an unfinished pass are not the first ones, which only a budget allows.
-            if report.state != .byteLimitReached { hits = [] }
-        }
-        let last = report.hits.lastPosition(in: query.order)
-        if report.state.isFinal || last.map(isBeyondBound) == true { slice = nil }
+        let isCutOff = report.hits.lastPosition(in: query.order).map(isBeyondBound) == true
+        guard report.state.isFinal || isCutOff else { return }
+        slice = nil
+        // A slice that is cut off sends no final state, but may have skipped earlier hits.
+        let finalState: SearchState = report.isBudgetExhausted ? .byteLimitReached : .complete
+        let state = report.state.isFinal ? report.state : finalState
+        guard state != .complete else { return }
+        interruption = state
+        unsearched = []
+        // The hits of an unfinished pass are not the first ones, which only a budget allows.
+        if state != .byteLimitReached { hits = [] }
     }
 
     private func isBeyondBound(_ position: GrepPosition) -> Bool {

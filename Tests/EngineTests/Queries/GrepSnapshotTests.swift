@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineScan
+import GrepvineSearch
 import GrepvineStorage
 import Testing
 
@@ -96,6 +98,62 @@ struct GrepSnapshotTests {
         }
         #expect(result.isComplete && result.keys == keys)
         #expect(serials.isDisjoint(with: owner.replica.store.snapshot().map(\.serial)))
+    }
+
+    @Test("two searches in different parts of one partition do not share a scan")
+    func concurrentSlices() throws {
+        let test = cluster(owners: 1)
+        let partition = Partition(of: fill(test, prefix: "{one partition}")[0])
+        var tasks: [SearchTask] = []
+        func collectTasks() {
+            for case .search(let task) in test.cluster.nodes[1].node.effects
+            where task.partitions == PartitionSet([partition]) && task.after == nil {
+                tasks.append(task)
+            }
+        }
+        _ = test.grep {
+            $0.consistency = .one
+        } afterSnapshots: {
+            startSlices(in: test)
+        } afterStep: { _ in
+            collectTasks()
+        }
+        func keys(searching tasks: ArraySlice<SearchTask>) -> [GrepvineKey] {
+            var scheduler = SearchScheduler()
+            var keys: [GrepvineKey] = []
+            for task in tasks { scheduler.submit(task, now: .start) }
+            while scheduler.hasWork {
+                for report in scheduler.advance(clock: { .start }) {
+                    keys += report.hits.map(\.key)
+                    scheduler.requestBatch(report.id)
+                }
+            }
+            return keys.sorted()
+        }
+        try #require(tasks.count >= 2 && tasks[0].id != tasks[1].id)
+        let separately = keys(searching: tasks[0...0]) + keys(searching: tasks[1...1])
+        #expect(!separately.isEmpty && keys(searching: tasks[0...1]) == separately.sorted())
+    }
+
+    @Test(
+        "a slice whose later hits are not needed still reports that its budget ran out",
+        arguments: [false, true])
+    func exhaustedBudget(isExhausted: Bool) throws {
+        var search = SlicedSearch(
+            GrepQuery("needle"), in: PartitionSet(Partition.all), after: nil, maxHitBytes: 1)
+        let owner = cluster(owners: 1).cluster.nodes[1].node
+        let slice = owner.replica.store.slice(of: search.unsearched, from: 0, maxBytes: 1 << 24)
+        search.begin(try #require(slice), task: 1, declining: PartitionSet())
+        var report = SearchResultBatch(id: 1, state: .inProgress)
+        report.isBudgetExhausted = isExhausted
+        for key in Self.keys.prefix(2) {
+            report.hits.append(key, version: .zero, HitList.Totals(matchingLines: 1), block: [])
+        }
+        search.add(report)
+        let batch = search.takeBatch(
+            id: 1, maxHits: 10, allowance: .max, clock: HybridTimestamp(TestNode.start))
+        #expect(batch?.hits.map(\.key) == [Self.keys[0]])
+        #expect(batch?.state == (isExhausted ? .byteLimitReached : .inProgress))
     }
 
     @Test(
