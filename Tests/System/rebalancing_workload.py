@@ -160,7 +160,7 @@ class Workload:
                     self.violations.append(str(error))
                 except (redis.RedisError, redis.exceptions.RedisClusterException,
                         OutcomeUnknown) as error:
-                    reason = f"{operation.__name__} {key.decode()}: {error!r}"
+                    reason = f"{operation.__name__} {key.decode()}: {error!r}: {error}"
                     self.record("redis-py", 1, start, 1, reason, ObservedConnection.call.ports)
         client.close()
 

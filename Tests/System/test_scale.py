@@ -29,6 +29,12 @@ def timed(step):
     print(f"{step}: {time.monotonic() - start:.1f} s", flush=True)
 
 
+def is_undecided(failure):
+    """Whether an increment's outcome is unknown, as a removal allows (docs/design/topology.md)."""
+    is_increment = failure.reason.startswith("incr")
+    return is_increment and "conflict with a concurrent write" in failure.reason
+
+
 def test_25_nodes_keep_all_data_through_joins_and_a_removal(new_cluster):
     scenario = Scenario(new_cluster, 3, keys=100_000)
     cluster = scenario.cluster
@@ -48,7 +54,7 @@ def test_25_nodes_keep_all_data_through_joins_and_a_removal(new_cluster):
         cluster.require("remove", victim)
         cluster.await_members()
     scenario.check_clients(is_excused=lambda failure: killed <= failure.end and (
-        victim.resp in failure.ports or failure.start <= killed + 0.1))
+        victim.resp in failure.ports or failure.start <= killed + 0.1 or is_undecided(failure)))
     scenario.check_copies()
     cluster.await_healthy()
 
