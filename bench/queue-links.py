@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Drains job queues across three zones, 2 ms apart, without and with lost packets.
 
-Grepvine has a node in each zone, which the zone's workers use. Valkey has its primary in the first
-zone, which all workers use, and an asynchronous replica in each other zone. Servers, workers and
-the program that delays the packets share all cores. valkey-server 9.1 must be on PATH.
+Grepvine has a node in each zone, which the zone's workers use; in a second case, they all use the
+first node. Valkey has its primary in the first zone, which all workers use, and an asynchronous
+replica in each other zone. Servers, workers and the program that delays the packets share all
+cores. valkey-server 9.1 must be on PATH.
 Requires unshare, ip and /dev/net/tun, but no root.
 """
 
@@ -23,6 +24,8 @@ from support.valkey import Valkey
 from support.zones import CLIENT_ADDRESS, NAMES, ZonedCluster, Zones
 
 ROUND_TRIP, LOSSES, WORKERS_PER_ZONE = 0.002, (0, 0.001), 4
+# Valkey drains more jobs, because its rounds would otherwise be too short to measure.
+VALKEY_JOBS_FACTOR = 4
 
 
 class BullMQ:
@@ -95,21 +98,25 @@ def measure(options, stack, _):
         with zones.inside(zone):
             valkey.add("--replicaof", CLIENT_ADDRESS, primary.resp)
     wait_until("the replicas are online", lambda: primary.log().count("succeeded") == 2)
-    servers = {"grepvine": [dict(host=node.ip, port=node.resp) for node in nodes],
-               "valkey": [dict(host=CLIENT_ADDRESS, port=primary.resp)] * 3}
+    addresses = [dict(host=node.ip, port=node.resp) for node in nodes]
+    cases = {
+        "grepvine": (addresses, options.jobs),
+        "through one node": (addresses[:1] * 3, options.jobs),
+        "valkey": ([dict(host=CLIENT_ADDRESS, port=primary.resp)] * 3,
+                   options.jobs * VALKEY_JOBS_FACTOR)}
     table = []
     for library in BullMQ, RQ:
         for zones.loss.value in LOSSES:
-            ours, theirs = comparison.alternate(options.rounds, {
-                name: functools.partial(drain, zones, addresses, library, options.jobs)
-                for name, addresses in servers.items()}).values()
+            rates = comparison.alternate(options.rounds, {
+                name: functools.partial(drain, zones, servers, library, jobs)
+                for name, (servers, jobs) in cases.items()})
             table.append([
                 library.__name__, f"{zones.loss.value:.1%}",
-                *(f"{comparison.medians(each)[0]:,.0f}" for each in (ours, theirs)),
-                comparison.with_range(comparison.ratios(ours, theirs))])
+                *(f"{comparison.medians(each)[0]:,.0f}" for each in rates.values()),
+                comparison.with_range(comparison.ratios(rates["grepvine"], rates["valkey"]))])
     comparison.print_table(
         f"Jobs/s of {WORKERS_PER_ZONE * len(NAMES)} workers, {options.rounds} rounds",
-        ["", "lost packets", "grepvine", "valkey", "grepvine / valkey"], table)
+        ["", "lost packets", *cases, "grepvine / valkey"], table)
 
 
 if __name__ == "__main__":
