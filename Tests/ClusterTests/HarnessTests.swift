@@ -48,13 +48,14 @@ extension ClusterTests {
 
         @Test("a crash of a node ends any wait")
         func crash() async throws {
-            try await ProcessCluster.run(1) { cluster in
-                let pid = try cluster.process(0).pid
-                // The Swift runtime prints a backtrace for the first signal, and then continues.
+            try await ProcessCluster.run(1, starting: false) { cluster in
+                // The Swift runtime's crash handler would print a backtrace and then continue.
+                cluster.plans[0].environment["SWIFT_BACKTRACE"] = "enable=no"
+                try cluster.start(0)
+                try await cluster.waitReady()
                 // SIGABRT would not arrive: the node inherits the signal mask of this thread.
-                let text = await Self.failure {
-                    try await eventually("never") { kill(pid, SIGTRAP) != 0 }
-                }
+                try cluster.process(0).signal(SIGTRAP)
+                let text = await Self.failure { try await eventually("never") { false } }
                 #expect(text == "n1 crashed with signal \(SIGTRAP)")
             }
         }
