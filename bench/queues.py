@@ -21,13 +21,16 @@ import bullmq
 import redis
 import rq
 
-from bulk_calls import CALLS
+import bulk_calls
 from harness import HOST, Connection, Failure
 from support import comparison
 from support.comparison import alternate, medians, print_table
 from support.valkey import Valkey
 
 QUEUE_NAMES = (f"queue{number}" for number in itertools.count())
+# Three nodes that share a core can need more than the 5 s after which redis-py repeats a command.
+CALLS = bulk_calls.CALLS | {
+    "RQ Queue.empty": (functools.partial(bulk_calls.empty_queue, socket_timeout=60), 50_000)}
 
 
 async def run_bullmq(ports, jobs):

@@ -31,9 +31,9 @@ def add_bulk(port, count):
     return lambda: asyncio.run(add())
 
 
-def empty_queue(port, count):
+def empty_queue(port, count, **client_options):
     """RQ pops and deletes all jobs in one script, which does not declare their keys."""
-    client = redis.Redis(HOST, port)
+    client = redis.Redis(HOST, port, **client_options)
     queue = rq.Queue("backlog", connection=client)
     template = client.hgetall(queue.enqueue(abs, -1).key)
     ids = [f"{number:036}" for number in range(count - 1)]
