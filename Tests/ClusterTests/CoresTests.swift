@@ -21,6 +21,7 @@ extension ClusterTests {
             let directory = try TemporaryDirectory()
             let process = try ServerProcess(
                 arguments(ports, 2, directory.path + "/data"), log: directory.path + "/log")
+            try process.watch(as: "the node")
             for port in ports[4...] {
                 try await process.waitReady("the node on port \(port)", httpPort: port)
             }
@@ -44,6 +45,7 @@ extension ClusterTests {
             func whileRunning(_ body: () throws -> Void) async throws {
                 let process = try ServerProcess(arguments(ports, 2, data), log: log)
                 defer { process.kill9() }
+                try process.watch(as: "the node")
                 for port in ports[4...] {
                     try await process.waitReady("the node on port \(port)", httpPort: port)
                 }

@@ -183,6 +183,7 @@ extension ClusterTests {
                         "--seeds", "\(cluster.plans[0].address)",
                     ], log: log)
                 defer { foreign.kill9() }
+                try foreign.watch(as: "the stray node")
                 for name in ["apples", "pears"] {
                     try await eventually("the stray node's log names \(name)") {
                         Self.warnings(foreign.logText).contains { $0.contains(name) }

@@ -46,17 +46,45 @@ extension ClusterTests {
             #expect(text.hasSuffix(": never"))
         }
 
-        @Test("a crash of a node ends any wait")
-        func crash() async throws {
+        @Test("a node that exits with an error ends any wait, also outside a cluster")
+        func failingExit() async throws {
+            let directory = try TemporaryDirectory()
+            let node = try ServerProcess(["serve", "--no-such-flag"], log: directory.path + "/log")
+            defer { node.kill9() }
+            try node.watch(as: "the node")
+            let text = await Self.failure { try await eventually("never") { false } }
+            let lastLine = try #require(node.logText.split(separator: "\n").last)
+            #expect(text == "the node exited with status 2: \(lastLine)")
+        }
+
+        @Test("a node that its test has stopped or killed ends no wait")
+        func expectedEnds() async throws {
+            try await ProcessCluster.run(2, arguments: ["--leave-timeout", "off"]) { cluster in
+                cluster.kill9(0)
+                let stopping = try cluster.process(1)
+                stopping.signal(SIGTERM)
+                // Unlike `exitCode`, this leaves the process for the watch to find.
+                var info = siginfo_t()
+                try await eventually("n2 exits") {
+                    waitid(P_PID, id_t(stopping.pid), &info, WEXITED | WNOHANG | WNOWAIT) == 0
+                        && info.si_code == CLD_EXITED
+                }
+                #expect(try await eventually("n2 has a status") { stopping.exitCode } == 0)
+            }
+        }
+
+        // The kernel sends SIGKILL to a process that has run out of memory.
+        @Test("a crash of a node ends any wait", arguments: [SIGTRAP, SIGKILL])
+        func crash(signal: Int32) async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
                 // The Swift runtime's crash handler would print a backtrace and then continue.
                 cluster.plans[0].environment["SWIFT_BACKTRACE"] = "enable=no"
                 try cluster.start(0)
                 try await cluster.waitReady()
                 // SIGABRT would not arrive: the node inherits the signal mask of this thread.
-                try cluster.process(0).signal(SIGTRAP)
+                try cluster.process(0).signal(signal)
                 let text = await Self.failure { try await eventually("never") { false } }
-                #expect(text == "n1 crashed with signal \(SIGTRAP)")
+                #expect(text == "n1 was ended by signal \(signal)")
             }
         }
     }

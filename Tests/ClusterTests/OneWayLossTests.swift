@@ -15,6 +15,7 @@ extension ClusterTests {
             let directory = try TemporaryDirectory()
             let nodes = try (0..<3).map { try Self.start($0, network, directory) }
             defer { for node in nodes { node.kill9() } }
+            for index in 0..<3 { try nodes[index].watch(as: "n\(index + 1)") }
             for index in 0..<3 {
                 try await eventually("n\(index + 1) sees three alive") {
                     try await Self.states(network, index) == ["alive", "alive", "alive"]

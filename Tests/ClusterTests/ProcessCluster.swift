@@ -28,7 +28,6 @@ final class ProcessCluster {
     let directory: TemporaryDirectory
     var plans: [NodePlan]
     private(set) var processes: [ServerProcess?]
-    private let crashWatch = CrashWatch()
 
     private init(_ plans: [NodePlan]) throws {
         directory = try TemporaryDirectory()
@@ -54,13 +53,11 @@ final class ProcessCluster {
         }
         let cluster = try ProcessCluster(plans)
         do {
-            try await CrashWatch.$current.withValue(cluster.crashWatch) {
-                if starting {
-                    for index in 0..<count { try cluster.start(index) }
-                    try await cluster.waitReady()
-                }
-                try await body(cluster)
+            if starting {
+                for index in 0..<count { try cluster.start(index) }
+                try await cluster.waitReady()
             }
+            try await body(cluster)
         } catch {
             for index in 0..<count {
                 print("--- \(cluster.state(of: index)); its log:")
@@ -78,7 +75,7 @@ final class ProcessCluster {
         let process = try ServerProcess(
             plan.commandLine, environment: plan.environment, log: logPath(index))
         processes[index] = process
-        crashWatch.add(process.pid, name: plan.name)
+        try process.watch(as: plan.name)
     }
 
     func waitReady(_ indices: [Int]? = nil, within limit: Duration = harnessTimeout) async throws {

@@ -1,6 +1,5 @@
 import Foundation
 import Glibc
-import Synchronization
 import TestSupport
 
 /// A child process, `grepvine` by default, whose output goes to a file. The process is killed on
@@ -8,7 +7,10 @@ import TestSupport
 final class ServerProcess {
     let pid: pid_t
     private let log: String
-    private var status: Int32?
+    private var status: Int32? {
+        didSet { stopWatching() }
+    }
+    private var crashWatch: CrashWatch?
 
     static let binary = ChildProcessStream.binary
 
@@ -53,6 +55,21 @@ final class ServerProcess {
         return status
     }
 
+    /// Makes every wait of the current test fail as soon as this process has failed.
+    func watch(as name: String) throws {
+        guard let current = CrashWatch.current else {
+            throw HarnessError("\(name) was started outside the suite ClusterTests")
+        }
+        crashWatch = current
+        current.add(pid, name: name, log: log)
+    }
+
+    /// Ends the effect of `watch(as:)`. Call it before a step in which the process should fail.
+    func stopWatching() {
+        crashWatch?.remove(pid)
+        crashWatch = nil
+    }
+
     func signal(_ number: Int32) { if exitCode == nil { kill(pid, number) } }
 
     func kill9() {
@@ -69,11 +86,7 @@ final class ServerProcess {
         _ name: String, httpPort: UInt16, within limit: Duration = harnessTimeout
     ) async throws {
         try await eventually("\(name) is ready", within: limit) { () -> Bool in
-            if let exitCode {
-                let lastLine = logText.split(separator: "\n").last ?? ""
-                throw ProcessEnded(
-                    description: "\(name) exited with status \(exitCode): \(lastLine)")
-            }
+            if let exitCode { throw ProcessEnded(name, exitCode: exitCode, log: log) }
             let (status, body) = try ProcessCluster.http(port: httpPort, "/readyz")
             guard status == 200 else { throw HarnessError("/readyz answers \(status) \(body)") }
             return true
@@ -112,34 +125,6 @@ final class ServerProcess {
     }
 }
 
-/// The error that ends a wait at once, because a process that it depends on has ended.
-struct ProcessEnded: Error, CustomStringConvertible {
-    let description: String
-}
-
-/// The nodes of the current test. Every wait fails as soon as one of them has crashed.
-final class CrashWatch: Sendable {
-    @TaskLocal static var current: CrashWatch?
-
-    private let names = Mutex<[pid_t: String]>([:])
-
-    func add(_ pid: pid_t, name: String) { names.withLock { $0[pid] = name } }
-
-    /// Throws if a node was ended by a signal that no test sends. The process is not reaped.
-    func check() throws(ProcessEnded) {
-        for (pid, name) in names.withLock({ $0 }) {
-            var info = siginfo_t()
-            guard waitid(P_PID, id_t(pid), &info, WEXITED | WNOHANG | WNOWAIT) == 0,
-                info.si_code == CLD_KILLED || info.si_code == CLD_DUMPED
-            else { continue }
-            let signal = info._sifields._sigchld.si_status
-            if [SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV].contains(signal) {
-                throw ProcessEnded(description: "\(name) crashed with signal \(signal)")
-            }
-        }
-    }
-}
-
 /// A temporary directory that is deleted on deinit.
 final class TemporaryDirectory {
     let path: String
@@ -158,7 +143,7 @@ final class TemporaryDirectory {
 let harnessTimeout = Duration.seconds(120)
 
 /// Polls until the closure returns a value. Throws if `limit` elapses first, with the error of the
-/// last poll, and at once if a node has crashed.
+/// last poll, and at once if a watched node has failed.
 func eventually<Value>(
     _ expectation: String, within limit: Duration = harnessTimeout,
     _ poll: () async throws -> Value?

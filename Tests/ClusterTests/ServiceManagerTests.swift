@@ -53,6 +53,7 @@ extension ClusterTests {
             let process = try ServerProcess(
                 ["serve"] + flags, environment: ["NOTIFY_SOCKET": name, "WATCHDOG_USEC": "200000"],
                 log: directory.path + "/log")
+            try process.watch(as: "the node")
             let started = try await manager.next(containing: "READY=1")
             #expect(started.contains("STATUS=not ready: ") == isAbstractAndWaiting)
             try await manager.next(containing: "WATCHDOG=1")

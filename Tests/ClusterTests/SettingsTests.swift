@@ -85,6 +85,7 @@ extension ClusterTests {
                 certificates.authority().issue("tree", hosts: ["127.0.0.2"]), as: "tree")
             let node = try Self.start(table, in: directory)
             defer { node.kill9() }
+            try node.watch(as: "the node")
             let address = GrepvineAddress(host: "127.0.0.2", port: ports[0])
             let settings = try await eventually("the node reports its settings") {
                 try await withGrepvineClient(GrepvineClientConfiguration(proxy: address)) {

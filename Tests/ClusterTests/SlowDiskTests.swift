@@ -55,6 +55,7 @@ extension ClusterTests {
                 try cluster.start(0)
                 try await cluster.waitReady()
 
+                try cluster.process(0).stopWatching()
                 #expect(FileManager.default.createFile(atPath: failure, contents: nil))
                 _ = try? cluster.redis(0).call("SET", "key", "never synced")
                 try await eventually("the node exits") { cluster.processes[0]?.exitCode != nil }
@@ -103,6 +104,7 @@ extension ClusterTests {
                     }
                 }
 
+                try cluster.process(0).stopWatching()
                 #expect(FileManager.default.createFile(atPath: failure, contents: nil))
                 for client in clients {
                     try client.socket.write(RedisTestClient.command(["SET", "late", "value"]))
