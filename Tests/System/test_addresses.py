@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from harness import BINARY, HOST, free_port, require, wait_until
+from harness import BINARY, HOST, Node, every, free_port, require, wait_until
 
 
 class Hosts:
@@ -31,7 +31,7 @@ class Hosts:
             node.command[seeds] = node.command[seeds].replace(HOST, self.NAME)
             node.command = self.prefix + node.command
             cluster.launch(node)
-        wait_until("the nodes are ready", lambda: all(node.is_ready() for node in nodes))
+        wait_until("the nodes are ready", lambda: every(Node.is_ready, nodes))
         return nodes
 
 
@@ -71,7 +71,7 @@ def test_a_node_keeps_the_addresses_of_its_peers_while_names_do_not_resolve(new_
     # These learn where the first node is only from its packets.
     for node in others:
         node.start()
-    wait_until("all nodes are ready", lambda: all(node.is_ready() for node in [first, *others]))
+    wait_until("all nodes are ready", lambda: every(Node.is_ready, [first, *others]))
 
 
 def test_clients_learn_the_new_address_of_a_restarted_member(new_cluster):

@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from harness import Connection, call, wait_until
+from harness import Connection, Node, call, every, wait_until
 
 COUNT = 2400
 SET_POLICY = ("CONFIG", "SET", "maxmemory-policy")
@@ -108,7 +108,7 @@ def test_popular_keys_survive_a_crash(new_cluster, size, crashed):
         node.kill()
     for node in nodes[-crashed:]:
         node.start()
-    wait_until("all are ready", lambda: all(node.is_ready() for node in nodes))
+    wait_until("all are ready", lambda: every(Node.is_ready, nodes))
     with Connection(nodes[-1].resp) as client:
         assert client.pipeline(reads).count(None) == 0
         assert set(client.pipeline([("SET", f"new{n}", os.urandom(8000)) for n in range(20)])) \

@@ -13,7 +13,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from harness import (
-    BINARY, Cluster, Connection, Node, ReplyError, call, repeating, require, run, wait_until)
+    BINARY, Cluster, Connection, Node, Pending, ReplyError, call, repeating, require, run,
+    wait_until)
 from harness.sandbox import run_isolated
 
 CACHE = "--eviction", "s3fifo"
@@ -121,9 +122,13 @@ def test_replacing_every_node_three_times_fails_no_request(tmp_path):
         publish(cluster)
         return node
 
+    def is_ready(node):
+        node.require_running()
+        code, output = run(BINARY, "ready", *node.command[2:])
+        return code == 0 or Pending(output)
+
     def await_ready(node):
-        wait_until(f"{node} is ready", lambda: run(BINARY, "ready", *node.command[2:])[0] == 0,
-                   pause=0.25)
+        wait_until(f"{node} is ready", lambda: is_ready(node), pause=0.25)
 
     def bench(test, *flags):
         [result] = json.loads(require(

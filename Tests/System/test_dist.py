@@ -13,7 +13,7 @@ import threading
 
 import pytest
 
-from harness import ROOT, Cluster, require, run, wait_until
+from harness import ROOT, Cluster, every, require, run, wait_until
 from harness.debian import create_root, in_root
 
 pytestmark = [pytest.mark.root, pytest.mark.debian("debootstrap")]
@@ -40,7 +40,7 @@ class System:
     def running_node(self, *flags, login=()):
         with Cluster(*flags, binary=self.binary) as cluster:
             [node] = cluster.add(1)
-            wait_until("the node is healthy", lambda: node.run("status", *login)[0] == 0)
+            wait_until("the node is healthy", lambda: node.is_healthy(*login))
             yield node
 
     def require(self, *command):
@@ -111,7 +111,7 @@ def test_archive_runs_a_secure_cluster_without_libraries(archive, system, new_cl
 
     def wait_until_healthy():
         wait_until("the cluster is healthy",
-                   lambda: all(node.run("status", *admin)[0] == 0 for node in nodes))
+                   lambda: every(lambda node: node.is_healthy(*admin), nodes))
 
     wait_until_healthy()
     password = os.urandom(16).hex()

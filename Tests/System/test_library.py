@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness import ROOT, free_port, require, wait_until
+from harness import ROOT, Pending, every, free_port, require, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -177,12 +177,16 @@ def test_example_service_caches_searches_and_scales(programs, spawn):
         settings = {"SEEDS": seeds, "NODE_PORT": str(nodes[n]), "HTTP_PORT": str(http[n])}
         return spawn(f"catalog-{n}", programs / "Catalog", env=os.environ | settings)
 
-    def wait_for(ports):
-        wait_until("the instances are ready",
-                   lambda: all(request(port, "/ready")[0] == 200 for port in ports))
+    def is_ready(n):
+        instances[n].require_running()
+        status, text = request(http[n], "/ready")
+        return status == 200 or Pending(f"{instances[n]} answers /ready with {status} {text}")
+
+    def await_ready():
+        wait_until("the instances are ready", lambda: every(is_ready, range(len(instances))))
 
     instances, first = [start_instance(n) for n in range(3)], http[:3]
-    wait_for(first)
+    await_ready()
     statuses = [request(port, "/products/7")[0] for port in first]
     reads = metric(first, "catalog_database_reads_total")
     assert statuses == [404] * 3 and reads == 1, 'the example caches "not found"'
@@ -209,10 +213,12 @@ def test_example_service_caches_searches_and_scales(programs, spawn):
     assert request(first[1], "/search/Chair", method="DELETE") == (200, "1\n")
 
     fourth = start_instance(3)
-    wait_for(http[3:])
+    instances.append(fourth)
+    await_ready()
     reply = request(http[3], "/products/7")
     assert "Floor lamp" in reply[1], "a fourth instance joins and serves"
     assert fourth.stop() == 0
+    instances.remove(fourth)
     assert "leave-requested" in fourth.log() and "leave-failed" not in fourth.log()
     for instance in instances:
         instance.process.terminate()

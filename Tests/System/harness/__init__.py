@@ -11,5 +11,6 @@ The harness uses only the standard library. GREPVINE_BINARY names the binary.
 
 from .cluster import BINARY, ROOT, Cluster, Node
 from .processes import (
-    HOST, TIMEOUT, Failure, Process, ProcessGroup, free_port, repeating, require, run, wait_until)
+    HOST, TIMEOUT, Failure, Pending, Process, ProcessGroup, every, free_port, repeating, require,
+    run, wait_until)
 from .resp import Connection, ReplyError, call, encode

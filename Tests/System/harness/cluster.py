@@ -10,7 +10,8 @@ import re
 import ssl
 
 from .processes import (
-    HOST, TIMEOUT, Failure, Pending, Process, ProcessGroup, free_port, require, run, wait_until)
+    HOST, TIMEOUT, Failure, Pending, Process, ProcessGroup, every, free_port, require, run,
+    wait_until)
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = os.path.abspath(os.environ.get("GREPVINE_BINARY", ROOT / ".build/release/grepvine"))
@@ -83,8 +84,7 @@ class Node(Process):
 
     def is_ready(self):
         """Returns True, or a `Pending` with the node's answer. Fails if the node has exited."""
-        if not self.is_running():
-            raise Failure(f"{self.name} exited with {self.wait()}:\n{self.log()[-2000:]}")
+        self.require_running()
         for core in range(self.cores):
             try:
                 status, _, body = self.request("GET", "/readyz", core=core)
@@ -93,6 +93,12 @@ class Node(Process):
             if status != 200:
                 return Pending(f"{self.name} answers /readyz with {status} {body.decode()}")
         return True
+
+    def is_healthy(self, *flags):
+        """Returns True, or a `Pending` with the node's status. Fails if the node has exited."""
+        self.require_running()
+        code, output = self.run("status", *flags)
+        return code == 0 or Pending(f"the status of {self.name} exits with {code}:\n{output}")
 
 
 class Cluster(ProcessGroup):
@@ -149,12 +155,28 @@ class Cluster(ProcessGroup):
     def require(self, *arguments):
         return require(*self.cli(*arguments), timeout=self.timeout + 10)
 
+    def require_running(self):
+        """Fails if a member has exited, which would keep the others from becoming healthy."""
+        for node in self.members:
+            node.require_running()
+
+    def await_ready(self):
+        """Waits until all members are ready."""
+        def are_ready():
+            self.require_running()
+            return every(Node.is_ready, self.members)
+
+        wait_until("all members are ready", are_ready, self.timeout)
+
     def await_healthy(self):
         """Waits until all members are ready, have no partitions to move and report no problem."""
+        def is_healthy(node):
+            self.require_running()
+            return node.is_healthy()
+
+        self.await_ready()
         for node in self.members:
-            wait_until(f"{node} is ready", node.is_ready, self.timeout)
-        for node in self.members:
-            wait_until(f"{node} is healthy", lambda: node.run("status")[0] == 0, self.timeout)
+            wait_until(f"{node} is healthy", lambda: is_healthy(node), self.timeout)
             # The command waits for seconds, even if nothing moves.
             if "nothing is moving" not in node.require("topology"):
                 node.require("topology", "--wait", timeout=self.timeout)
@@ -165,12 +187,18 @@ class Cluster(ProcessGroup):
         Unlike `await_healthy`, this tolerates other problems, such as full memory.
         """
         def is_settled(node):
-            metrics = node.is_ready() and node.metrics()
-            return metrics and not metrics["rebalance_remaining_moves"] and (
-                metrics["topology_members"] == len(self.members) * node.cores**2)
+            if not (readiness := node.is_ready()):
+                return readiness
+            metrics = node.metrics()
+            moves = metrics["rebalance_remaining_moves"]
+            # Each core is a member, and each core reports all members.
+            members = metrics["topology_members"] / node.cores**2
+            return (not moves and members == len(self.members)) or Pending(
+                f"{node} reports {members:g} members and {moves:g} moves")
 
         def are_settled():
-            return next((result for result in map(is_settled, self.members) if not result), True)
+            self.require_running()
+            return every(is_settled, self.members)
 
         wait_until(f"the cluster has {len(self.members)} members and no moves", are_settled,
                    self.timeout, pause=0.25)

@@ -33,6 +33,11 @@ class Pending:
         return False
 
 
+def every(condition, items):
+    """Like `all(map(condition, items))`, but returns the first false result with its reason."""
+    return next((result for result in map(condition, items) if not result), True)
+
+
 def wait_until(what, condition, timeout=TIMEOUT, pause=0.1):
     """Polls until `condition` returns a true value, and returns that value."""
     deadline = time.monotonic() + timeout
@@ -127,6 +132,11 @@ class Process:
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None
+
+    def require_running(self):
+        """Fails with the exit code and the end of the log if the process has exited."""
+        if not self.is_running():
+            raise Failure(f"{self.name} exited with {self.wait()}:\n{self.log()[-2000:]}")
 
     def wait(self, timeout=TIMEOUT):
         """Returns the exit code."""
