@@ -52,7 +52,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 .DEFAULT_GOAL := help
 .PHONY: help deps build release install release-all test thorough-test lint format sim model fuzz \
 	check demo dist system-test docs bench dashboard grep-parity portable-test race-build \
-	release-check macos-check clean
+	release-check macos-check lint-scripts clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -101,8 +101,23 @@ docs: deps ## build the Swift documentation with DocC into .build/documentation
 	@Scripts/build.sh "the libraries" $(DEBUG_FLAGS) --target GrepvineTesting
 	Scripts/docs.sh "$$(realpath $(DEBUG_PRODUCTS))" .build/documentation
 
-lint: ## check source formatting
+lint: lint-scripts ## check the formatting of Swift sources, and the scripts
 	$(SWIFT) format lint --parallel --recursive --strict $(FORMATTED)
+
+LINT_VENV = .build/lint/venv
+$(LINT_VENV)/installed: Scripts/lint/requirements.txt
+SYSTEM_VENV = .build/system/venv
+$(SYSTEM_VENV)/installed: Tests/System/requirements/base.txt Tests/System/requirements/pytest.txt
+$(LINT_VENV)/installed $(SYSTEM_VENV)/installed:
+	@python3 -c 'import ensurepip' 2>/dev/null || Scripts/install-packages.sh python3-venv
+	@python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile $(addprefix -r ,$^)
+	@touch $@
+
+LINTED ?= .
+lint-scripts: $(LINT_VENV)/installed ## check Python with ruff and mypy, and shell scripts with shellcheck
+	@Scripts/install-packages.sh shellcheck
+	$(LINT_VENV)/bin/python Scripts/lint/lint.py "$(LINTED)"
 
 format: ## format all Swift sources in place
 	$(SWIFT) format --parallel --recursive --in-place $(FORMATTED)
@@ -126,13 +141,6 @@ race-build: build
 	@Scripts/build.sh "grepvine with Thread Sanitizer" $(RACE_FLAGS) --product grepvine
 	@LINK_FLAGS=-sanitize=thread Tests/Tools/link-tests.sh $(DEBUG_PRODUCTS)/race-tests \
 		.build/races/debug/grepvine.product/Objects.LinkFileList
-
-SYSTEM_VENV = .build/system/venv
-$(SYSTEM_VENV)/installed: Tests/System/requirements/base.txt Tests/System/requirements/pytest.txt
-	@python3 -c 'import ensurepip' 2>/dev/null || Scripts/install-packages.sh python3-venv
-	@python3 -m venv --clear $(SYSTEM_VENV)
-	$(SYSTEM_VENV)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
-	@touch $@
 
 # MARK is unmarked, all, or an expression of markers such as 'slow and not root'. The unmarked tests
 # mostly wait, so they run in parallel.
