@@ -244,6 +244,7 @@ let package = Package(
             name: "TestSupport", dependencies: ["GrepvineDistCore", "GrepvineTransport"],
             swiftSettings: common),
         tests("Repository", []),
+        tests("Reference", nodeModules + ["NodeTestSupport", "GrepvineCLI", "GrepvineTools"]),
         tests(
             "CommandLine",
             nodeModules + ["GrepvineCLI", "GrepvineTools", "GrepvineServer", "Grepvine"]),

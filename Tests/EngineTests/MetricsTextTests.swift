@@ -1,4 +1,3 @@
-import Foundation
 import Testing
 
 @testable import GrepvineEngine
@@ -33,42 +32,5 @@ struct MetricsTextTests {
             #expect(report.declarations.contains { $0.name == name })
             #expect(!report.text.contains(name))
         }
-    }
-
-    @Test("the reference page matches the declarations")
-    func reference() throws {
-        let file = URL(filePath: #filePath)
-            .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-            .appending(path: "docs/reference/metrics.md")
-        let entries = report.declarations.sorted { $0.name < $1.name }.map(Self.entry)
-        let page = Self.introduction + "\n" + entries.joined()
-        if ProcessInfo.processInfo.environment["UPDATE_REFERENCE"] == "1" {
-            try page.write(to: file, atomically: true, encoding: .utf8)
-        }
-        let isCurrent = try String(contentsOf: file, encoding: .utf8) == page
-        #expect(isCurrent, "run UPDATE_REFERENCE=1 make test ONLY=MetricsTextTests")
-    }
-
-    private static let introduction = """
-        # Metrics
-
-        A node serves these metrics at `/metrics`, with fuller help texts. Each describes that node.
-        Names that end in `_total` are counters; the others are gauges unless marked. Those of
-        disks, TLS and tracing appear only if the feature is in use.
-        See also [Monitoring](../operations/monitoring.md).
-
-        `UPDATE_REFERENCE=1 make test ONLY=MetricsTextTests` generates this page.
-        """
-
-    /// Returns a metric's line: the first clause of its help, without asides and without what the
-    /// name, the labels or the introduction say.
-    private static func entry(_ metric: PrometheusWriter.Declaration) -> String {
-        let aside = #/\s\([^)]*\)|, as coordinator[^,]*,|\s(?:on|by|as seen by) this node(?!')/#
-        let help = metric.help.replacing(aside, with: "")
-        let end = #/[.;:](\s|$)|, (by|in bytes|in seconds|including|such|as|so|which|because|to)\b/#
-        let summary = help[..<(help.firstRange(of: end)?.lowerBound ?? help.endIndex)]
-        let labels = metric.labels.isEmpty ? "" : "{\(metric.labels.joined(separator: ","))}"
-        let kind = metric.kind == .histogram ? " (histogram)" : ""
-        return "\n`\(metric.name)\(labels)`\(kind): \(summary).\n"
     }
 }

@@ -13,7 +13,7 @@ extension PrometheusRenderer {
             "This node's budget for the memory of clients (--client-memory), in bytes.",
             budget.limit)
         report.gauge(
-            "client_memory_waiting",
+            .unstable("client_memory_waiting"),
             "Requests and streams on this node that are waiting for client memory.",
             budget.waiterCount)
         report.counter(

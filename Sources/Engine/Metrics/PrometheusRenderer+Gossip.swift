@@ -7,14 +7,14 @@ extension PrometheusRenderer {
         let gossip = node.gossip.statistics
         for (direction, traffic) in [("sent", gossip.sent), ("received", gossip.received)] {
             report.counter(
-                "gossip_\(direction)_packets_total",
+                .unstable("gossip_\(direction)_packets_total"),
                 "Gossip (cluster membership) messages \(direction) by this node, by message kind. "
                     + "Kind stream is all gossip over TCP; the others are UDP.",
                 by: "kind",
                 zip(GossipTraffic.names, traffic.counts).map { ("\($0)", UInt64($1.packets)) })
         }
         report.counter(
-            "gossip_sent_bytes_total",
+            .unstable("gossip_sent_bytes_total"),
             "Bytes of gossip (cluster membership) messages sent by this node, by message kind.",
             by: "kind",
             zip(GossipTraffic.names, gossip.sent.counts).map { ("\($0)", UInt64($1.bytes)) })

@@ -17,7 +17,7 @@ extension PrometheusRenderer {
                 + "hits, including the time that the client took to read earlier batches.",
             metrics.durations)
         report.gauge(
-            "grep_streams",
+            .unstable("grep_streams"),
             "Grep queries coordinated by this node that are still running or returning results; "
                 + "limited by --grep-max-concurrent.",
             node.greps.clientStreamCount
@@ -38,27 +38,27 @@ extension PrometheusRenderer {
                 + "not all report the same version.",
             metrics.unconfirmedHits)
         report.counter(
-            "grep_replans_total",
+            .unstable("grep_replans_total"),
             "Times this node, as coordinator, had to reassign part of a grep query because a "
                 + "replica did not finish it.",
             metrics.replans)
         report.counter(
-            "grep_hedges_total",
+            .unstable("grep_hedges_total"),
             "Hedged grep requests: times this node, as coordinator, also sent a slow replica's "
                 + "part of a query to other replicas.",
             metrics.hedges)
         report.gauge(
-            "searches",
+            .unstable("searches"),
             "Local searches (this node's part of a grep query) running or queued; limited by "
                 + "--grep-max-concurrent.",
             node.greps.localSearches.count)
         report.counter(
-            "searches_shared_total",
+            .unstable("searches_shared_total"),
             "Local searches (this node's part of a grep query) that reused the scan of an "
                 + "identical concurrent search.",
             metrics.searchesShared)
         report.counter(
-            "searches_cancelled_total",
+            .unstable("searches_cancelled_total"),
             "Local searches (this node's part of a grep query) cancelled, as when the result "
                 + "limit was reached, another replica was faster or the client left.",
             metrics.searchesCancelled)
@@ -71,12 +71,12 @@ extension PrometheusRenderer {
             "Bytes of stored data that grep queries did not have to search on this node.",
             metrics.skippedBytes)
         report.counter(
-            "indexed_bytes_total",
+            .unstable("indexed_bytes_total"),
             "Bytes of stored data that this node read to build grep indexes, including indexes it "
                 + "then discarded.",
             metrics.indexedBytes)
         report.gauge(
-            "indexing",
+            .unstable("indexing"),
             "1 while this node is building a grep index, otherwise 0.",
             node.indexer.isBuilding ? 1 : 0)
     }
@@ -89,12 +89,13 @@ extension PrometheusRenderer {
             "Time that this node's journal of changed keys reaches back; 0 while it is off.",
             Int(age ?? 0) / 1000)
         report.counter(
-            "journal_matched_documents_total",
+            .unstable("journal_matched_documents_total"),
             "Changed documents that this node has passed to the matcher of followed greps.",
             node.metrics.journal.matchedDocuments)
         let metrics = node.metrics.feed
         report.gauge(
-            "feed_streams", "Change feeds and followed greps that clients read from this node.",
+            .unstable("feed_streams"),
+            "Change feeds and followed greps that clients read from this node.",
             node.feeds.count)
         report.counter(
             "feed_gaps_total", "Gaps that this node has reported in change feeds, by reason.",

@@ -6,7 +6,7 @@ extension PrometheusRenderer {
     static func antiEntropy(_ node: Node, _ report: inout PrometheusWriter) {
         let repair = node.metrics.antiEntropy
         report.counter(
-            "repair_exchanges_total",
+            .unstable("repair_exchanges_total"),
             "Anti-entropy repair sessions started by this node to find and transfer the records "
                 + "that differ from another replica.",
             repair.exchanges)
@@ -22,7 +22,7 @@ extension PrometheusRenderer {
             ])
         let status = node.repairReport(of: nil)
         report.gauge(
-            "repair_running",
+            .unstable("repair_running"),
             "Anti-entropy repair sessions in progress between this node and other replicas, "
                 + "started by either side.",
             node.antiEntropy.inProgressCount)

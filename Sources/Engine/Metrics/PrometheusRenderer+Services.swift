@@ -54,11 +54,11 @@ extension PrometheusRenderer {
             "Moves of partition replicas that the cluster's current rebalance has yet to finish.",
             node.topology?.remainingMoves ?? 0)
         report.gauge(
-            "rebalance_joint_partitions",
+            .unstable("rebalance_joint_partitions"),
             "Partitions whose requests need a quorum of both their old and their new owners.",
             node.topology?.rebalance.moves.count ?? 0)
         report.counter(
-            "rebalance_bytes_total",
+            .unstable("rebalance_bytes_total"),
             "Bytes that this node transferred for moves, by kind: records sent, records received,"
                 + " and fingerprints sent to find the records that it lacks.",
             by: "kind",
@@ -71,14 +71,15 @@ extension PrometheusRenderer {
             "Transfers of a partition to this node that were incomplete and are tried again.",
             counters.retriedTransfers)
         report.counter(
-            "rebalance_dropped_records_total",
+            .unstable("rebalance_dropped_records_total"),
             "Records that this node dropped after their partition had moved away.",
             counters.droppedRecords)
     }
 
     static func jobs(_ jobs: JobCoordinator, _ report: inout PrometheusWriter) {
         report.gauge(
-            "jobs_unfinished", "Unfinished jobs in the cluster, at the last poll by this node.",
+            .unstable("jobs_unfinished"),
+            "Unfinished jobs in the cluster, at the last poll by this node.",
             jobs.unfinished.count)
         report.gauge(
             "job_parts_waiting",

@@ -20,10 +20,10 @@ extension PrometheusRenderer {
             "User and system CPU time of the process, in seconds.",
             by: [], [([], metrics.process.userSeconds + metrics.process.systemSeconds)])
         report.gauge(
-            "process_open_fds", "File descriptors that the process has open.",
+            .unstable("process_open_fds"), "File descriptors that the process has open.",
             metrics.process.openDescriptors)
         report.gauge(
-            "process_max_fds", "Limit on the open file descriptors of the process.",
+            .unstable("process_max_fds"), "Limit on the open file descriptors of the process.",
             metrics.process.maxDescriptors)
         report.add(
             .gauge, "event_loop_longest_turn_seconds",
@@ -56,7 +56,7 @@ extension PrometheusRenderer {
                 + "including those that did not match.",
             metrics.listedRecords)
         report.counter(
-            "atomic_commands_total",
+            .unstable("atomic_commands_total"),
             "Atomic commands (such as INCR, HGET, EVAL) executed by this node, including failed "
                 + "ones and those forwarded by other nodes.",
             metrics.atomicCommands)
@@ -76,7 +76,7 @@ extension PrometheusRenderer {
                 + "or transactions kept it waiting.",
             metrics.fences)
         report.counter(
-            "transaction_long_runs_total",
+            .unstable("transaction_long_runs_total"),
             "Runs of scripts, transactions and multi-key commands on the worker thread.",
             metrics.longTransactionRuns)
         report.counter(
@@ -85,12 +85,12 @@ extension PrometheusRenderer {
                 + "and version (write timestamp). Anything above 0 indicates a bug.",
             metrics.versionsReused)
         report.counter(
-            "read_hedges_total",
+            .unstable("read_hedges_total"),
             "Hedged reads: times this node, as coordinator, asked an extra replica because the "
                 + "first ones were slow.",
             metrics.readHedges)
         report.counter(
-            "read_hedges_denied_total",
+            .unstable("read_hedges_denied_total"),
             "Slow reads that this node did not hedge (send to an extra replica) because its "
                 + "hedging budget of 5% of reads was used up.",
             metrics.readHedgesDenied)

@@ -4,7 +4,7 @@ extension PrometheusRenderer {
     static func tracing(_ context: NodeContext, _ report: inout PrometheusWriter) {
         let sources = context.spans.isEnabled ? TraceSampler.Source.allCases : nil
         report.counter(
-            "traces_limited_total",
+            .unstable("traces_limited_total"),
             "Requests and background tasks that this node selected for tracing, and ran without a"
                 + " trace because of a limit on traces per second or on open spans.",
             by: "source", sources?.map { ("\($0)", context.sampler.limited[$0] ?? 0) })
@@ -12,10 +12,10 @@ extension PrometheusRenderer {
 
     static func spanExport(_ export: SpanExportMetrics?, _ report: inout PrometheusWriter) {
         report.counter(
-            "trace_spans_exported_total",
+            .unstable("trace_spans_exported_total"),
             "Trace spans of this node that the OTLP collector has accepted.", export?.exported)
         report.counter(
-            "trace_spans_dropped_total",
+            .unstable("trace_spans_dropped_total"),
             "Trace spans of this node that were lost, because the export queue was full, the OTLP "
                 + "collector rejected them, or it was unavailable for all retries.",
             by: "reason",
@@ -26,7 +26,7 @@ extension PrometheusRenderer {
                 ]
             })
         report.counter(
-            "trace_export_failures_total",
+            .unstable("trace_export_failures_total"),
             "Failed requests with this node's trace spans to the OTLP collector, including those "
                 + "that were retried.",
             export?.failedRequests)

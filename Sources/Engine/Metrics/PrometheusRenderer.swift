@@ -40,7 +40,7 @@ package enum PrometheusRenderer {
         _ store: StoreStatistics, ownedKeys: Int, _ report: inout PrometheusWriter
     ) {
         report.gauge(
-            "disk_value_bytes",
+            .unstable("disk_value_bytes"),
             "Bytes of live data that this node keeps only on disk to save memory; the keys stay "
                 + "in memory.",
             store.coldBytes)
@@ -55,7 +55,7 @@ package enum PrometheusRenderer {
                 + "only their keys and versions (witnesses), because the cache is full.",
             store.witnessedBytes)
         report.gauge(
-            "tombstones",
+            .unstable("tombstones"),
             "Tombstones on this node: markers of deleted or expired keys that stop stale replicas "
                 + "from restoring the value.",
             store.tombstones)
@@ -69,25 +69,25 @@ package enum PrometheusRenderer {
             "Keys on this node that were replaced by a tombstone because their TTL ran out.",
             store.expiredKeys)
         report.gauge(
-            "memory_allocated_bytes",
+            .unstable("memory_allocated_bytes"),
             "Memory allocated by this node's storage engine for data, indexes and eviction "
                 + "history, including unused space, in bytes.",
             store.allocatedBytes)
         report.gauge(
-            "memory_live_bytes",
+            .unstable("memory_live_bytes"),
             "Memory used by current keys, values and tombstones on this node, excluding indexes, "
                 + "in bytes.",
             store.liveBytes)
         report.gauge(
-            "grep_index_bytes",
+            .unstable("grep_index_bytes"),
             "Memory used by the indexes that speed up grep queries on this node, in bytes.",
             store.searchIndexBytes)
         report.gauge(
-            "grep_indexed_bytes",
+            .unstable("grep_indexed_bytes"),
             "Bytes of stored data on this node that are currently covered by a grep index.",
             store.searchIndexedBytes)
         report.counter(
-            "compaction_copied_bytes_total",
+            .unstable("compaction_copied_bytes_total"),
             "Bytes of live data that compaction on this node copied in order to free old storage "
                 + "blocks.",
             store.copiedBytes)
@@ -100,7 +100,8 @@ package enum PrometheusRenderer {
             "Size that this node's current records would have without compression, in bytes.",
             store.originalBytes)
         report.gauge(
-            "compressed_values", "Values and chunks that this node stores in compressed form.",
+            .unstable("compressed_values"),
+            "Values and chunks that this node stores in compressed form.",
             store.compression.values)
         report.counter(
             "compression_inline_bytes_total",
@@ -111,7 +112,7 @@ package enum PrometheusRenderer {
     private static func cluster(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics
         report.gauge(
-            "topology_epoch",
+            .unstable("topology_epoch"),
             "Version of the cluster topology (members and replica placement) that this node uses. "
                 + "Rises with each change; 0 until the node has a topology.",
             Int(clamping: node.topology?.epoch ?? 0))
@@ -140,7 +141,7 @@ package enum PrometheusRenderer {
                 + "if the client already has its reply.",
             node.writes.count)
         report.gauge(
-            "pending_reads",
+            .unstable("pending_reads"),
             "Reads coordinated by this node that are waiting for replies from replicas.",
             node.reads.count)
         report.counter(
@@ -150,7 +151,7 @@ package enum PrometheusRenderer {
             by: "peer",
             node.peers.all.map { ($0.name, UInt64($0.outbox.dropped)) })
         report.add(
-            .counter, "compressed_bytes_total",
+            .counter, .unstable("compressed_bytes_total"),
             "Payload bytes of internode messages that this node compressed, by destination node "
                 + "(peer) and stage (before or after compression).",
             by: ["peer", "stage"],
@@ -161,10 +162,10 @@ package enum PrometheusRenderer {
                 ]
             })
         report.counter(
-            "frames_total",
+            .unstable("frames_total"),
             "Internode TCP messages (frames) received by this node.", metrics.frames)
         report.counter(
-            "invalid_frames_total",
+            .unstable("invalid_frames_total"),
             "Malformed or unknown messages (frames) that this node received over the binary RPC "
                 + "protocol.",
             metrics.invalidFrames)
@@ -179,7 +180,7 @@ package enum PrometheusRenderer {
                 + " authentication), previous-boot (predates the sender's restart).",
             by: "reason", DatagramRejection.allCases.map { ($0.rawValue, filter.count(of: $0)) })
         report.gauge(
-            "gossip_keys",
+            .unstable("gossip_keys"),
             "Gossip encryption keys in this node's keyring; 0 if none is configured.",
             node.keyring.ring?.keys.count ?? 0)
     }

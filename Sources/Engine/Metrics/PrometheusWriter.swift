@@ -5,8 +5,25 @@ import GrepvineDistCore
 struct PrometheusWriter {
     enum Kind: String { case counter, gauge, histogram }
 
+    /// A metric's name without the prefix. A string literal gives a stable name, which later
+    /// releases keep with its type (docs/reference/compatibility.md).
+    struct Name: ExpressibleByStringInterpolation {
+        fileprivate let text: String
+        fileprivate private(set) var isStable = true
+
+        init(stringLiteral text: String) { self.text = text }
+
+        /// Returns a name that a minor release may change or remove.
+        static func unstable(_ text: String) -> Name {
+            var name = Name(stringLiteral: text)
+            name.isStable = false
+            return name
+        }
+    }
+
     struct Declaration {
         let name: String
+        let isStable: Bool
         let kind: Kind
         let help: String
         let labels: [String]
@@ -16,22 +33,22 @@ struct PrometheusWriter {
     /// The source of docs/reference/metrics.md.
     private(set) var declarations: [Declaration] = []
 
-    mutating func counter(_ name: String, _ help: String, _ value: UInt64?) {
+    mutating func counter(_ name: Name, _ help: String, _ value: UInt64?) {
         add(.counter, name, help, by: [], value.map { [([], $0)] })
     }
 
-    mutating func gauge(_ name: String, _ help: String, _ value: Int?) {
+    mutating func gauge(_ name: Name, _ help: String, _ value: Int?) {
         add(.gauge, name, help, by: [], value.map { [([], max(0, $0))] })
     }
 
     mutating func counter(
-        _ name: String, _ help: String, by label: String, _ samples: [(String, UInt64)]?
+        _ name: Name, _ help: String, by label: String, _ samples: [(String, UInt64)]?
     ) {
         add(.counter, name, help, by: [label], samples?.map { ([$0], $1) })
     }
 
     mutating func gauge(
-        _ name: String, _ help: String, by label: String,
+        _ name: Name, _ help: String, by label: String,
         _ samples: [(String, some CustomStringConvertible)]?
     ) {
         add(.gauge, name, help, by: [label], samples?.map { ([$0], $1) })
@@ -39,7 +56,7 @@ struct PrometheusWriter {
 
     /// Adds a counter or gauge. Each sample starts with its values of the labels.
     mutating func add(
-        _ kind: Kind, _ name: String, _ help: String, by labels: [String],
+        _ kind: Kind, _ name: Name, _ help: String, by labels: [String],
         _ samples: [([String], some CustomStringConvertible)]?
     ) {
         let name = declare(kind, name, help, labels, isWritten: samples != nil)
@@ -48,13 +65,13 @@ struct PrometheusWriter {
         }
     }
 
-    mutating func histogram(_ name: String, _ help: String, _ latency: LatencyHistogram?) {
+    mutating func histogram(_ name: Name, _ help: String, _ latency: LatencyHistogram?) {
         histogram(name, help, by: [], latency.map { [([], $0)] })
     }
 
     /// Adds a histogram in seconds for each combination of the labels' values.
     mutating func histogram(
-        _ name: String, _ help: String, by labels: [String], _ all: [([String], LatencyHistogram)]?
+        _ name: Name, _ help: String, by labels: [String], _ all: [([String], LatencyHistogram)]?
     ) {
         let name = declare(.histogram, name, help, labels, isWritten: all != nil)
         for (values, latency) in all ?? [] {
@@ -64,12 +81,14 @@ struct PrometheusWriter {
 
     /// Returns the full name. All but the standard process metrics get the prefix `grepvine_`.
     private mutating func declare(
-        _ kind: Kind, _ name: String, _ help: String, _ labels: [String], isWritten: Bool
+        _ kind: Kind, _ name: Name, _ help: String, _ labels: [String], isWritten: Bool
     ) -> String {
-        let name = name.hasPrefix("process_") ? name : "grepvine_" + name
-        declarations.append(Declaration(name: name, kind: kind, help: help, labels: labels))
-        if isWritten { text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n" }
-        return name
+        let full = name.text.hasPrefix("process_") ? name.text : "grepvine_" + name.text
+        declarations.append(
+            Declaration(name: full, isStable: name.isStable, kind: kind, help: help, labels: labels)
+        )
+        if isWritten { text += "# HELP \(full) \(help)\n# TYPE \(full) \(kind.rawValue)\n" }
+        return full
     }
 
     private mutating func sample(_ name: String, _ labels: String, _ value: String) {

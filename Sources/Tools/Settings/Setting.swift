@@ -60,6 +60,9 @@ package class Setting: Hashable, @unchecked Sendable {
     /// The `SettingBinding` of a node setting; nil if a command reads it as a `Flag`. Its type
     /// is erased, because it names the server's configuration, which this module does not import.
     package let binding: (any Sendable)?
+    /// Whether later releases keep the flag, its key and its environment variable
+    /// (docs/reference/compatibility.md).
+    package let isStable: Bool
     /// Whether the value is redacted in error messages and `config show`.
     let isSecret: Bool
     /// Whether a repeated flag overrides silently, as in ripgrep, where it may follow an alias.
@@ -73,11 +76,11 @@ package class Setting: Hashable, @unchecked Sendable {
     package convenience init(
         key: String, _ kind: SettingKind, default defaultValue: DefaultValue = .none,
         _ section: Section, for commands: [String], isSecret: Bool = false,
-        binding: (any Sendable)? = nil, _ help: String
+        binding: (any Sendable)? = nil, isStable: Bool = true, _ help: String
     ) {
         self.init(
             flag: SettingReport.flag(of: key), key: key, kind, default: defaultValue, section,
-            for: commands, isSecret: isSecret, binding: binding, help)
+            for: commands, isSecret: isSecret, binding: binding, isStable: isStable, help)
     }
 
     /// Declares a flag. Without a key, only the command line can set it.
@@ -85,7 +88,7 @@ package class Setting: Hashable, @unchecked Sendable {
         flag: String, key: String? = nil, short: Character? = nil, shortNegation: Character? = nil,
         _ kind: SettingKind, default defaultValue: DefaultValue = .none, _ section: Section,
         for commands: [String], isSecret: Bool = false, binding: (any Sendable)? = nil,
-        isRipgrepFlag: Bool = false, original: Setting? = nil, _ help: String
+        isRipgrepFlag: Bool = false, original: Setting? = nil, isStable: Bool = true, _ help: String
     ) {
         self.flag = flag
         self.key = key
@@ -97,6 +100,7 @@ package class Setting: Hashable, @unchecked Sendable {
         self.commands = commands
         self.help = help
         self.binding = binding
+        self.isStable = isStable
         self.isSecret = isSecret
         self.isRipgrepFlag = isRipgrepFlag
         self.original = original
@@ -109,7 +113,8 @@ package class Setting: Hashable, @unchecked Sendable {
         for commands: [String], _ help: String
     ) -> Setting {
         Setting(
-            flag: flag, kind, default: defaultValue, section, for: commands, original: self, help)
+            flag: flag, kind, default: defaultValue, section, for: commands, original: self,
+            isStable: isStable, help)
     }
 
     package static func == (left: Setting, right: Setting) -> Bool {

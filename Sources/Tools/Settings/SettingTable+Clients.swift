@@ -74,7 +74,7 @@ extension Setting {
         "Proceed even if a node has not confirmed the current gossip keys; that node may lose "
             + "contact with the cluster.")
     static let retrying = Flag<String?>(
-        flag: "retrying", .text("VERSION"), .general, for: ["set", "del"],
+        flag: "retrying", .text("VERSION"), .general, for: ["set", "del"], isStable: false,
         "Retry a write whose outcome is unknown, using the version from its error message. "
             + "The write applies at most once and never overwrites a newer one. "
             + "Some errors have no version, such as that of a delete at quorum.")

@@ -46,7 +46,8 @@ extension Setting {
         "Longer lines are rejected without being held in memory.")
     static let partSize = Flag<Int>(
         flag: "part-size", .bytes((1 << 10)...(1 << 40)), default: .text("16m"), .load,
-        for: ["import"], "Size of the parts that importers claim; there are at most 256.")
+        for: ["import"], isStable: false,
+        "Size of the parts that importers claim; there are at most 256.")
     static let documents = Flag<Bool>(
         flag: "documents", .toggle, .output, for: ["export"],
         "Write only the values, one JSON object per line, without keys and expiry times.")
@@ -98,9 +99,9 @@ extension Setting {
         flag: "seed", .integer(0...Int.max), default: .text("1"), .load, for: ["bench"],
         "Seed for the random choice of keys.")
     static let skipLoad = Flag<Bool>(
-        flag: "skip-load", .toggle, .load, for: ["bench"],
+        flag: "skip-load", .toggle, .load, for: ["bench"], isStable: false,
         "Skip the load phase and use the keys of an earlier run with --keep-keys.")
     static let keepKeys = Flag<Bool>(
-        flag: "keep-keys", .toggle, .load, for: ["bench"],
+        flag: "keep-keys", .toggle, .load, for: ["bench"], isStable: false,
         "Do not delete the benchmark's keys at the end.")
 }

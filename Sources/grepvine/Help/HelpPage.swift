@@ -104,7 +104,7 @@ enum HelpPage {
 }
 
 extension Setting {
-    /// The setting's default value and environment variable, as shown after its help text.
+    /// The setting's default value, environment variable and stability, as shown after its help.
     var notes: [String] {
         var notes: [String] = []
         if case .text(let text) = defaultValue, !text.isEmpty { notes.append("default: \(text)") }
@@ -114,6 +114,7 @@ extension Setting {
                     ? "default: \(lan)" : "default: local \(local), lan \(lan), wan \(wan)")
         }
         if let name = environmentName { notes.append(name) }
+        if !isStable { notes.append("unstable") }
         return notes
     }
 }

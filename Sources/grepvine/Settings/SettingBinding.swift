@@ -25,14 +25,14 @@ extension Setting {
     convenience init<Value: SettingValue>(
         key: String, _ kind: SettingKind, to path: SettingBinding.Path<Value>,
         default defaultValue: DefaultValue? = nil, _ section: Section,
-        for commands: [String] = Setting.nodes, _ help: String
+        for commands: [String] = Setting.nodes, isStable: Bool = true, _ help: String
     ) {
         let binding = SettingBinding(path, kind)
         let initialValue =
             binding.text(GrepvineServerConfiguration()).map(DefaultValue.text) ?? .none
         self.init(
             key: key, kind, default: defaultValue ?? initialValue, section, for: commands,
-            binding: binding, help)
+            binding: binding, isStable: isStable, help)
     }
 }
 

@@ -12,16 +12,16 @@ extension Setting {
                 + "do not fit are left to anti-entropy repair."),
         Setting(
             key: "hints.memory_per_node", .bytes(GrepvineServerConfiguration.hintMemoryRange),
-            to: \.node.hints.memoryPerNode, .limits,
+            to: \.node.hints.memoryPerNode, .limits, isStable: false,
             "Memory limit for the hints (missed writes) kept for any one replica."),
         Setting(
             key: "hints.age", .duration(GrepvineServerConfiguration.hintAgeRange),
-            to: \.node.hints.maxAge, .limits,
+            to: \.node.hints.maxAge, .limits, isStable: false,
             "How long to keep an undelivered hint (a write that a replica missed) before leaving "
                 + "it to anti-entropy repair."),
         Setting(
             key: "repair.interval", .duration(GrepvineServerConfiguration.repairIntervalRange),
-            to: \.node.repair.interval, .cluster,
+            to: \.node.repair.interval, .cluster, isStable: false,
             "Minimum interval between anti-entropy comparisons with each other replica. While "
                 + "nothing differs it doubles, up to ten minutes."),
         Setting(
@@ -35,7 +35,7 @@ extension Setting {
                 + "waits for unavailable replicas unless tombstones take too much memory."),
         Setting(
             key: "repair.scrub", .duration(GrepvineServerConfiguration.scrubIntervalRange),
-            to: \.node.repair.scrubInterval, .storage,
+            to: \.node.repair.scrubInterval, .storage, isStable: false,
             "Period over which the node verifies the checksums of all its data once, to detect "
                 + "corruption."),
     ]

@@ -35,7 +35,7 @@ extension Setting {
                 + "where possible."),
         Setting(
             key: "host.label", .text("NAME"), to: \.node.host, default: .hostName, .node,
-            for: serveCommands,
+            for: serveCommands, isStable: false,
             "Name of the machine that this node runs on. Replicas of a key go to different "
                 + "machines where possible. Default: the host name."),
         Setting(
@@ -152,20 +152,20 @@ extension Setting {
             "Maximum number of client connections, over all ports."),
         Setting(
             key: "client.timeout", .duration(GrepvineServerConfiguration.clientTimeoutRange),
-            to: \.clientTimeout, .limits,
+            to: \.clientTimeout, .limits, isStable: false,
             "Time that a client may take to finish sending a request or to read its replies "
                 + "before it is disconnected."),
         logFormat, logLevel,
         Setting(
-            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node,
-            "Unstable, for tests: allow `grepvine chaos` to drop, delay and block this node's "
+            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node, isStable: false,
+            "For tests: allow `grepvine chaos` to drop, delay and block this node's "
                 + "internode traffic. Anyone who can reach the port can then do so."),
         checkInvariants,
     ]
 
     static let checkInvariants = Flag<Bool>(
-        flag: "check-invariants", .toggle, .general, for: ["serve"],
-        "Unstable, for tests: also evaluate the assertions that are too slow for production.")
+        flag: "check-invariants", .toggle, .general, for: ["serve"], isStable: false,
+        "For tests: also evaluate the assertions that are too slow for production.")
     static let nodeName = Setting(
         key: "name", .name, to: \.node.name, default: .hostAndPort(.port), .node,
         for: serveCommands,

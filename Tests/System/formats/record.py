@@ -11,18 +11,18 @@ import contextlib
 import ctypes
 import json
 import pathlib
-import re
 import shutil
 import socket
 import tarfile
 import tempfile
 import textwrap
 
-from harness import BINARY, ROOT, Cluster, Connection, installing, require, wait_until
+from harness import BINARY, Cluster, Connection, installing, require, wait_until
 
 from . import dataset
 from .frames import HELLO, capturing
 from .observations import FIXTURES, names, records, replies, wall_clock
+from .stability import stable
 
 START = 1_640_995_200  # 2022-01-01
 CLONE_NEWNS, CLONE_NEWUTS, CLONE_NEWNET = 0x20000, 0x4000000, 0x40000000
@@ -183,36 +183,13 @@ def record_cluster():
             "datagrams": [datagram.hex() for datagram in traffic.datagrams]}
 
 
-def spelling(name):
-    """Returns the same text for a flag, its setting and its environment variable."""
-    return re.sub("[._]", "-", name.removeprefix("GREPVINE_").lower()).strip("-")
-
-
-def manual_words():
-    """Returns the words of the guides, the operations manuals and the deployment files."""
-    paths = [ROOT / "README.md"] + [
-        path for folder in ("docs/guides", "docs/operations", "deploy")
-        for path in (ROOT / folder).rglob("*") if path.is_file()]
-    text = " ".join(path.read_text("latin-1") for path in paths)
-    return set(map(spelling, re.findall(r"[\w.-]+", text))) - {"enable-chaos"}
-
-
-def is_promised(name, words):
-    """Flags, settings and metrics are stable only if a manual uses them, and not the reference."""
-    kind, *_, last = name.split()
-    suffixes = ["", "_bucket", "_count", "_sum"] if kind == "metric" else [""]
-    return kind not in ("flag", "setting", "variable", "metric") or any(
-        spelling(last.partition("=")[0] + suffix) in words for suffix in suffixes)
-
-
 def record_names():
     """Returns lines of a group, a colon and some of its names."""
-    groups, words = collections.defaultdict(list), manual_words()
+    groups = collections.defaultdict(list)
     with Cluster() as cluster:
-        for name in sorted(names(cluster.start(3, persistent=True)[0])):
+        for name in sorted(stable(names(cluster.start(3, persistent=True)[0]))):
             group, _, last = name.rpartition(" ")
-            if is_promised(name, words):
-                groups[group].append(last)
+            groups[group].append(last)
     return "".join(f"{group}: {line}\n" for group, members in groups.items()
                    for line in textwrap.wrap(" ".join(members), break_on_hyphens=False))
 
