@@ -12,18 +12,18 @@ struct AlertTests {
 
     private static let rules = "deploy/prometheus/alerts.yml"
 
-    @Test("each alert links to its own entry in the troubleshooting guide, and each entry has one")
+    @Test("each alert links to its own entry in the reference, and each entry has one")
     func runbooks() throws {
         let alerts = try Self.values(of: "alert", in: Self.rules)
-        let guide = MarkdownPage(
-            file: try #require(Repository.file("docs/operations/troubleshooting.md")))
-        let entries = guide.prose.filter { $0.text.hasPrefix("### Grepvine") }
-            .map { String($0.text.dropFirst(4)) }
+        let page = MarkdownPage(
+            file: try #require(Repository.file("docs/reference/alerts.md")))
+        let entries = page.prose.filter { $0.text.hasPrefix("## Grepvine") }
+            .map { String($0.text.dropFirst(3)) }
         #expect(alerts.count > 10)
         #expect(entries == alerts)
         #expect(
             try Self.values(of: "runbook_url", in: Self.rules)
-                == alerts.map { "docs/operations/troubleshooting.md#\($0.lowercased())" })
+                == alerts.map { "docs/reference/alerts.md#\($0.lowercased())" })
     }
 
     @Test("each alert has a severity and a rule test")

@@ -1,6 +1,7 @@
 # Tests for alerts.yml: promtool test rules alerts-test.yml
 # Each alert is evaluated shortly before it is due, and when it is. Most tests also have series
 # that resemble the fault and must not fire. Samples are one minute apart.
+# Tests/ReferenceTests copies the descriptions from alerts.yml.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 
@@ -19,7 +20,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: Prometheus cannot scrape any node of cluster c.
-              runbook_url: docs/operations/troubleshooting.md#grepvineclusterdown
+              runbook_url: docs/reference/alerts.md#grepvineclusterdown
+              description: "Prometheus has not been able to scrape any node of the cluster for a minute.\n\nRun `grepvine status`. If it exits with code 4, no node is reachable: start all nodes,\nin any order, with their data directories. If the cluster is healthy, only the scrapes\nfail, and Prometheus's page of targets shows why. Status 401 means a wrong password, or\na cluster without data directories that lost its users when all nodes restarted. Create\nthe user again, as in docs/operations/monitoring.md."
 
   - interval: 1m
     input_series:
@@ -37,7 +39,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a, job: grepvine}
             exp_annotations:
               summary: Prometheus cannot scrape a.
-              runbook_url: docs/operations/troubleshooting.md#grepvinenodedown
+              runbook_url: docs/reference/alerts.md#grepvinenodedown
+              description: "Prometheus has not been able to scrape a node for a minute. With three replicas,\nrequests at QUORUM continue, but the cluster may not survive another failure.\n\nIf `grepvine status` lists the node as alive, only the scrape fails. Otherwise:\n\n- Start the node again with the same name and data directory. It fetches the writes that\n  it missed.\n- If it exits, look up its last line in docs/operations/troubleshooting.md.\n- If its machine is lost, replace or remove the member, as in\n  docs/operations/scaling.md.\n- If it has left the cluster on purpose, remove its target from Prometheus."
 
   - interval: 1m
     input_series:
@@ -51,7 +54,8 @@ tests:
           - exp_labels: {severity: warning, job: grepvine}
             exp_annotations:
               summary: Prometheus has no target in the job grepvine.
-              runbook_url: docs/operations/troubleshooting.md#grepvinetargetsmissing
+              runbook_url: docs/reference/alerts.md#grepvinetargetsmissing
+              description: "Prometheus has no target in the job `grepvine`, so it cannot notice that a node is down.\n\nLook at Prometheus's page of targets. Correct the service discovery or the name of the\njob."
 
   - interval: 1m
     input_series:
@@ -69,7 +73,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, member: n3}
             exp_annotations:
               summary: Member n3 is unreachable from 2 of the nodes.
-              runbook_url: docs/operations/troubleshooting.md#grepvinememberunreachable
+              runbook_url: docs/reference/alerts.md#grepvinememberunreachable
+              description: "One or more nodes have had no working connection to a member for two minutes.\n`grepvine_member_reachable` shows which.\n\nIf the member is not running, see GrepvineNodeDown. If it is, the fault lies between the\nnodes. An isolated node reports all others, so suspect the member that most nodes name.\nCheck that its `--port` is open for both TCP and UDP at its `--advertise` address.\nSearch the logs for `tls-to-peer-failed` and `gossip-rejected-by-peer`."
 
   - interval: 1m
     input_series:
@@ -85,7 +90,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: 300 partitions of cluster c have no quorum.
-              runbook_url: docs/operations/troubleshooting.md#grepvinepartitionsunavailable
+              runbook_url: docs/reference/alerts.md#grepvinepartitionsunavailable
+              description: "Even the best connected node reaches too few replicas of some partitions. Requests at\nQUORUM for their keys fail, and the error names the missing members.\n\nStart those members with their data directories, or repair the network. Meanwhile,\nclients that accept stale values can read at consistency level ONE. If the members are\npermanently lost, remove them with one command, as in docs/operations/scaling.md. Writes\nthat only they had are then lost."
 
   - interval: 1m
     input_series:
@@ -101,7 +107,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: 768 partitions of cluster c lack a replica.
-              runbook_url: docs/operations/troubleshooting.md#grepvinepartitionsunderreplicated
+              runbook_url: docs/reference/alerts.md#grepvinepartitionsunderreplicated
+              description: "Some partitions have lacked a replica for 15 minutes.\n\nRun `grepvine topology`. If a member's condition is `dead` or `unreachable`, see\nGrepvineNodeDown: the cluster does not restore a dead member's replicas elsewhere until\nyou remove it, or `auto-remove-after` does. If partitions are moving, the replicas are\nbeing restored, and `grepvine topology --wait` shows the time left."
 
   - interval: 1m
     input_series:
@@ -117,7 +124,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a is running but not ready.
-              runbook_url: docs/operations/troubleshooting.md#grepvinenodenotready
+              runbook_url: docs/reference/alerts.md#grepvinenodenotready
+              description: "A node has been running for ten minutes without being ready. `grepvine status --server`\nwith its address gives the reason:\n\n- It has not joined a cluster yet. See docs/operations/troubleshooting.md.\n- It is recovering partitions. Wait while their number falls. If it does not, start the\n  other members, which recovery needs.\n- It is recovering, but out of memory or disk space. Delete keys, free disk space, or\n  restart the node with a larger `--max-memory`. Recovery then continues by itself.\n- It is synchronising its clock, because it has not reached any member since it started.\n  Start them, or check the network.\n- It reaches too few owners, or cannot read partitions. See GrepvineMemberUnreachable\n  for the members that it names."
 
   - interval: 1m
     input_series:
@@ -143,7 +151,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a reports a problem; run grepvine status.
-              runbook_url: docs/operations/troubleshooting.md#grepvinenodeunhealthy
+              runbook_url: docs/reference/alerts.md#grepvinenodeunhealthy
+              description: "A ready node has reported a problem for 15 minutes. `grepvine status` prints it:\n\n- It does not reach a member, although other members do. Check the network between the\n  two nodes, in both directions.\n- Gossip (UDP) gets through, but no TCP connection does. Open the member's `--port` for\n  TCP, and check its DNS records and its certificate.\n- A second cluster runs on some nodes. Correct the seed that the message names, and give\n  each deployment its own `--cluster`.\n- It is catching up. See GrepvineReplicaLag.\n- Too many files are open, so it cannot create a log file. Raise `ulimit -n`, or\n  `LimitNOFILE` under systemd.\n- The disk does not respond. See GrepvineDiskStalled.\n- The disk is nearly full. See GrepvineDiskSpaceLow.\n- Its memory limit is lower than that of the others. Give all nodes the same limit.\n- Its zone or host label has changed. Restore the value, or let the node leave and join\n  again."
 
   - interval: 1m
     input_series:
@@ -157,7 +166,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a, job: grepvine}
             exp_annotations:
               summary: a has restarted 3 times in 30 minutes.
-              runbook_url: docs/operations/troubleshooting.md#grepvinenoderestarting
+              runbook_url: docs/reference/alerts.md#grepvinenoderestarting
+              description: "A node has restarted at least three times in 30 minutes.\n\nRead the end of the log of the previous run. `disk-failed` means that a write or a sync\nfailed; see docs/operations/persistence.md. If the log ends without a message, the\nprocess was killed: look for the kernel's out-of-memory killer in `journalctl -k`, and\nfor a failed liveness probe or watchdog. A process needs more memory than\n`--max-memory`, as docs/operations/sizing.md explains, so lower that flag or raise the\ncontainer's limit."
 
   - interval: 1m
     input_series:
@@ -175,7 +185,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: The nodes of cluster c form 2 separate clusters.
-              runbook_url: docs/operations/troubleshooting.md#grepvinesplitcluster
+              runbook_url: docs/reference/alerts.md#grepvinesplitcluster
+              description: "Nodes with the same label `cluster` belong to different clusters, and clients see\ndifferent data depending on their node. The usual cause is a node that was started\nwithout `--seeds` and without its data. Only the halves of one cache resolve this by\nthemselves.\n\nThe query `grepvine_node_info` shows which nodes share a `cluster_id`. If you need keys\nof the unwanted cluster, save them with `grepvine export`. Then restart its nodes with\n`--seeds`, without `--expect` and with an empty data directory. If the clusters are\nmeant to be separate, give their targets different labels."
 
   - interval: 1m
     input_series:
@@ -191,7 +202,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: The members, settings and users of cluster c cannot change.
-              runbook_url: docs/operations/troubleshooting.md#grepvinecouncilmajoritylost
+              runbook_url: docs/reference/alerts.md#grepvinecouncilmajoritylost
+              description: "No node reaches a majority of the voters (the council), which decide on changes.\nPartitions that have a quorum keep serving, but members, settings and users cannot\nchange.\n\nStart the members that `grepvine status` names. If they are lost, recover without them,\nas in docs/operations/scaling.md."
 
   - interval: 1m
     input_series:
@@ -207,7 +219,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: The rebalance of cluster c has stopped with 400 moves left.
-              runbook_url: docs/operations/troubleshooting.md#grepvinerebalancestalled
+              runbook_url: docs/reference/alerts.md#grepvinerebalancestalled
+              description: "A rebalance has not finished a move for 20 minutes. Requests continue, but other changes\nmay be refused.\n\n`grepvine topology` names the member that holds up the moves. Start it, give it more\nspace, or remove it. The moves then continue by themselves. If nothing is held up, check\n`rebalance-bandwidth` in `grepvine config list`. `grepvine topology abort` moves the\npartitions back."
 
   - interval: 1m
     input_series:
@@ -223,7 +236,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, member: n1}
             exp_annotations:
               summary: The clock of n1 is off by 2s.
-              runbook_url: docs/operations/troubleshooting.md#grepvineclockskew
+              runbook_url: docs/reference/alerts.md#grepvineclockskew
+              description: "A member's system clock has differed from the cluster time by more than 300 ms for five\nminutes. Beyond 500 ms, the member rejects the writes of its clients. No data is lost.\n\nRepair the time synchronisation of that machine, for example with\n`timedatectl set-ntp true`. The node returns to normal without a restart."
 
   - interval: 1m
     input_series:
@@ -243,7 +257,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: The nodes of cluster c run 2 different builds.
-              runbook_url: docs/operations/troubleshooting.md#grepvinemixedversions
+              runbook_url: docs/reference/alerts.md#grepvinemixedversions
+              description: "The nodes have run different builds for four hours, so an upgrade was probably not\ncompleted.\n\nThe query `grepvine_build_info` shows the version and commit of each node. Complete the\nupgrade, as in docs/operations/upgrades.md."
 
   - interval: 1m
     input_series:
@@ -261,7 +276,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: 5% of the requests to cluster c fail.
-              runbook_url: docs/operations/troubleshooting.md#grepvinerequesterrors
+              runbook_url: docs/reference/alerts.md#grepvinerequesterrors
+              description: "More than 1 % of the requests have failed for five minutes, because of a fault in the\ncluster. The dashboard's panel Errors shows the code:\n\n- `unavailable`: too few replicas are reachable, or they are recovering. See\n  GrepvinePartitionsUnavailable. Requests at ALL fail while any replica is down.\n- `timed-out`: replicas answer too late. See GrepvineSlowRequests.\n- `overloaded`: see GrepvineMemoryFull and GrepvineDiskFull. If neither applies, clients\n  send more than the node can handle. Reduce their concurrency or add nodes.\n- `not-ready`: see GrepvineNodeNotReady, and let the load balancer check `/readyz`.\n- `clock-skew`: see GrepvineClockSkew."
 
   - interval: 1m
     input_series:
@@ -291,7 +307,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: 1 % of the reads and writes on a take more than 250 ms.
-              runbook_url: docs/operations/troubleshooting.md#grepvineslowrequests
+              runbook_url: docs/reference/alerts.md#grepvineslowrequests
+              description: "For ten minutes, more than 1 % of the plain reads and writes on a node have taken longer\nthan 250 ms.\n\nLook up the causes of slow requests in docs/operations/troubleshooting.md. If such\nlatency is expected, as between distant sites, raise the threshold."
 
   - interval: 1m
     input_series:
@@ -307,7 +324,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a rejects connections.
-              runbook_url: docs/operations/troubleshooting.md#grepvineconnectionsrejected
+              runbook_url: docs/reference/alerts.md#grepvineconnectionsrejected
+              description: "A node has been at its connection limit for five minutes. The log event\n`clients-at-limit` has the limit and the address of a rejected client.\n\nLook for an application that leaks connections, with `ss -tn` on the node. Otherwise\nraise `--max-connections`. If the node logged `fd-limit-low` at startup, raise its limit\non open files."
 
   - interval: 1m
     input_series:
@@ -325,7 +343,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: More than 5 % of the greps in cluster c have incomplete results.
-              runbook_url: docs/operations/troubleshooting.md#grepvinegrepsincomplete
+              runbook_url: docs/reference/alerts.md#grepvinegrepsincomplete
+              description: "For ten minutes, more than 5 % of the greps have skipped partitions because replicas\nwere unreachable, overloaded or behind.\n\nThe dashboard's panel Greps shows the reason, and docs/operations/troubleshooting.md has\nthe remedy for each."
 
   - interval: 1m
     input_series:
@@ -341,7 +360,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: Cluster c has rejected ingested documents.
-              runbook_url: docs/operations/troubleshooting.md#grepvineingestrejections
+              runbook_url: docs/reference/alerts.md#grepvineingestrejections
+              description: "Ingest or import has rejected documents in the last 15 minutes. The other documents of\nthose requests were stored, so a log shipper does not report the loss.\n\nSend a sample of the input to `/v1/ingest` with `curl`. The reply names the line and the\nreason. Correct the sender or the schema of the prefix, and send the documents again."
 
   - interval: 1m
     input_series:
@@ -355,7 +375,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: Cluster c has refused ingest requests.
-              runbook_url: docs/operations/troubleshooting.md#grepvineingestrefused
+              runbook_url: docs/reference/alerts.md#grepvineingestrefused
+              description: "In the last 15 minutes, an ingest request got an error, or a `POST` or `PUT` matched no\nroute. Some log shippers drop such a batch without a message.\n\n`grepvine_http_responses_total` has the statuses under the routes `ingest` and `none`,\nand the log event `http-request` has the sender's address. After 404 or 405, correct the\nsender's URL or method. After 415, make it use gzip or no compression."
 
   - interval: 1m
     input_series:
@@ -371,7 +392,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, peer: n3}
             exp_annotations:
               summary: n3 lacks writes that are 16m 0s old.
-              runbook_url: docs/operations/troubleshooting.md#grepvinereplicalag
+              runbook_url: docs/reference/alerts.md#grepvinereplicalag
+              description: "A replica lacks writes that are more than 15 minutes old. Reads at QUORUM are correct,\nbut reads at ONE can be stale. `grepvine await-sync --timeout 2s` shows what is missing.\n\nIf the replica is down, see GrepvineNodeDown. If it is up, `grepvine status` shows\nwhether it rejects writes for lack of memory or disk space. Otherwise it is catching up.\n`grepvine repair --watch` shows the progress, and `--repair-bandwidth` limits the rate."
 
   - interval: 1m
     input_series:
@@ -387,7 +409,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: 7 partitions on a differ from other replicas.
-              runbook_url: docs/operations/troubleshooting.md#grepvinerepairstalled
+              runbook_url: docs/reference/alerts.md#grepvinerepairstalled
+              description: "For an hour, anti-entropy has found partitions on a node that differ from another\nreplica.\n\nRun `grepvine repair --watch`, which compares the replicas at once and waits until the\ncolumn `differ` is 0. If it stays above 0, a node cannot store what it fetches. Check\n`grepvine status` for full memory, a full disk and clock skew."
 
   - interval: 1m
     input_series:
@@ -403,7 +426,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has tombstones that are more than an hour old.
-              runbook_url: docs/operations/troubleshooting.md#grepvinetombstonesnotpurged
+              runbook_url: docs/reference/alerts.md#grepvinetombstonesnotpurged
+              description: "A node has tombstones that have waited for more than an hour to be purged. They take\nmemory, but do no other harm.\n\nPurging waits until all replicas of a partition are up and equal. Run\n`grepvine await-sync` to see which are not, and start or remove a dead member. If you\nhave set `--repair-purge` above 30m, raise the threshold of the alert."
 
   - interval: 1m
     input_series:
@@ -419,7 +443,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has found corrupt records.
-              runbook_url: docs/operations/troubleshooting.md#grepvinecorruptrecords
+              runbook_url: docs/reference/alerts.md#grepvinecorruptrecords
+              description: "A node has found records with a wrong checksum in the last hour. It discards them, and\nthe other replicas restore them. With one replica, they are lost.\n\nThe log event `records-corrupt` names the file. Verify the data directory with\n`grepvine inspect`, look for disk and memory errors in `journalctl -k`, and run\n`grepvine await-sync`. If corruption recurs, replace the member with other hardware, as\nin docs/operations/scaling.md."
 
   - interval: 1m
     input_series:
@@ -433,7 +458,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has seen two values with the same version.
-              runbook_url: docs/operations/troubleshooting.md#grepvineversionreused
+              runbook_url: docs/reference/alerts.md#grepvineversionreused
+              description: "A node has received a value with the same key and version as a different value that it\nstores. That indicates a bug in Grepvine, and the replicas may disagree about the key.\n\nKeep the logs of all nodes, and report the fault. Writing or deleting the key gives it a\nnew version on all replicas."
 
   - interval: 1m
     input_series:
@@ -449,7 +475,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: a}
             exp_annotations:
               summary: a rejects writes because its memory is full.
-              runbook_url: docs/operations/troubleshooting.md#grepvinememoryfull
+              runbook_url: docs/reference/alerts.md#grepvinememoryfull
+              description: "A node has rejected writes for a minute because its memory is full. Reads and deletes\ncontinue.\n\nIf the cluster may lose keys, run `grepvine config set eviction s3fifo`. The command\nasks first, because a full node deletes keys immediately. Writes then resume. Otherwise\ndelete keys, raise `--max-memory` on all nodes, or add nodes. Added nodes help once\nthere are more members than replicas."
 
   - interval: 1m
     input_series:
@@ -481,7 +508,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has used 90% of its memory.
-              runbook_url: docs/operations/troubleshooting.md#grepvinememorynearlyfull
+              runbook_url: docs/reference/alerts.md#grepvinememorynearlyfull
+              description: "A node that neither evicts keys nor has a data directory has used more than 85 % of its\ncapacity. At 100 % it rejects writes.\n\n`grepvine status` shows the memory and the limit of each node. The remedies are those of\nGrepvineMemoryFull."
 
   - interval: 1m
     input_series:
@@ -497,7 +525,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a closes connections because client memory is short.
-              runbook_url: docs/operations/troubleshooting.md#grepvineclientsevicted
+              runbook_url: docs/reference/alerts.md#grepvineclientsevicted
+              description: "A node has closed connections because its memory for clients was short.\n\nThe log event `client-evicted` names the address and the user of each, and\n`grepvine status` shows what holds the memory. Look for a subscriber or a reader that\nhas stopped reading. If the clients are only slow, raise `--client-memory`."
 
   - interval: 1m
     input_series:
@@ -513,7 +542,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: a}
             exp_annotations:
               summary: a rejects writes because its disk is full.
-              runbook_url: docs/operations/troubleshooting.md#grepvinediskfull
+              runbook_url: docs/reference/alerts.md#grepvinediskfull
+              description: "A node cannot create data files, and rejects writes. Reads and deletes continue.\n\nEnlarge the file system, remove other files from it, or delete keys. Writes resume\nwithout a restart. Never delete files inside the data directory to free space."
 
   - interval: 1m
     input_series:
@@ -533,7 +563,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has 1GiB of disk space left.
-              runbook_url: docs/operations/troubleshooting.md#grepvinediskspacelow
+              runbook_url: docs/reference/alerts.md#grepvinediskspacelow
+              description: "The free space for a node's data directory is less than a quarter of its data, or less\nthan 256 MiB.\n\nCompare the dashboard's panels Data files and Free disk space to see whether the node or\nsomething else is filling the disk. The remedies are those of GrepvineDiskFull."
 
   - interval: 1m
     input_series:
@@ -557,7 +588,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: 1 % of the disk syncs on a take more than 500 ms.
-              runbook_url: docs/operations/troubleshooting.md#grepvineslowdisk
+              runbook_url: docs/reference/alerts.md#grepvineslowdisk
+              description: "For ten minutes, more than 1 % of a node's disk syncs have taken longer than 500 ms.\nWith `--fsync always`, writes wait that long. With `batch`, a power failure of all nodes\ncan lose more than the usual 10 ms of writes.\n\nRun `iostat -x 1` on the machine. Look for other users of the disk, and for a volume\nthat has reached its limit of operations per second. Recovery and rebalancing also write\nheavily; lower `rebalance-bandwidth` if that is the cause."
 
   - interval: 1m
     input_series:
@@ -573,7 +605,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: A disk sync on a had not ended after 20 s.
-              runbook_url: docs/operations/troubleshooting.md#grepvinediskstalled
+              runbook_url: docs/reference/alerts.md#grepvinediskstalled
+              description: "In the last five minutes, a disk sync has been running for 5 seconds or more. At 30\nseconds the node logs `disk-failed` and exits with code 5. With `--fsync always`, or\nduring a change of topology, the replies to `status` and `/metrics` wait for that sync,\nso the node appears not to respond instead.\n\nLook for I/O errors in `journalctl -k`, and check the connection of a network volume. If\nthe kernel does not interrupt the operation, the process remains in state `D` and keeps\nits data directory locked."
 
   - interval: 1m
     input_series:
@@ -589,7 +622,8 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: The certificate of a expires in less than 21 days.
-              runbook_url: docs/operations/troubleshooting.md#grepvinecertificateexpiring
+              runbook_url: docs/reference/alerts.md#grepvinecertificateexpiring
+              description: "A node's certificate, or one of its issuers, expires in less than 21 days.\n\nRun `grepvine certs renew` on the directory of the certificates, and copy the new files\nto the nodes, which load them within seconds. If the warning stays, the certificate\nauthority is expiring and must be replaced."
 
   - interval: 1m
     input_series:
@@ -605,7 +639,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: a}
             exp_annotations:
               summary: The certificate of a expires in less than 3 days.
-              runbook_url: docs/operations/troubleshooting.md#grepvinecertificateexpiryimminent
+              runbook_url: docs/reference/alerts.md#grepvinecertificateexpiryimminent
+              description: "A node's certificate expires in less than three days. Afterwards, clients, other nodes\nand Prometheus cannot open new connections to the node, and it does not start again.\n\nRenew it as for GrepvineCertificateExpiring."
 
   - interval: 1m
     input_series:
@@ -621,4 +656,5 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a cannot load its changed certificate files.
-              runbook_url: docs/operations/troubleshooting.md#grepvinecertificateunusable
+              runbook_url: docs/reference/alerts.md#grepvinecertificateunusable
+              description: "A node's certificate files have changed and cannot be loaded. It still uses the previous\nones, but would not start again.\n\nThe log event `certificates-not-reloaded` names the file and the reason. Correct the\nfile, and check that the node's user can read it. The node then logs\n`certificates-reloaded`."
