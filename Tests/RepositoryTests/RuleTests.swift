@@ -1,58 +1,39 @@
 import TestSupport
 import Testing
 
-@Suite("Rules have names, sources and tests")
+@Suite("Rules have statements, assertions and tests")
 struct RuleTests {
-    private struct Rule {
-        let names: [String]
-        let sources: [String]
-        let tests: [String]
-    }
-
-    private static func rules() throws -> [Rule] {
+    /// Returns the labels of each row of the page, such as `W2`, or all of `M1–M3`.
+    private static func rules() throws -> [[String]] {
         let file = try #require(Repository.file("docs/internals/rules.md"))
         let name = /([A-Z])(\d+)(?:–[A-Z](\d+))?/
         return MarkdownPage(file: file).rows.compactMap { row in
-            guard row.cells.count == 4, let match = row.cells[0].wholeMatch(of: name),
+            guard row.cells.count == 2, let match = row.cells[0].wholeMatch(of: name),
                 let first = Int(match.2), let last = Int(match.3 ?? match.2), first <= last
             else { return nil }
-            return Rule(
-                names: (first...last).map { "\(match.1)\($0)" }, sources: paths(in: row.cells[2]),
-                tests: paths(in: row.cells[3]))
+            return (first...last).map { "\(match.1)\($0)" }
         }
     }
 
-    private static func paths(in cell: String) -> [String] {
-        cell.split(separator: "`", omittingEmptySubsequences: false).enumerated()
-            .filter { $0.offset % 2 == 1 }.map { String($0.element) }
+    @Test("every rule is stated once")
+    func statedOnce() throws {
+        let names = Array(try Self.rules().joined())
+        #expect(names.count > 40)
+        #expect(Set(names).count == names.count)
     }
 
-    @Test("every source and test file listed in docs/internals/rules.md exists")
-    func pathsExist() throws {
-        let rules = try Self.rules()
-        #expect(rules.flatMap(\.names).count > 40)
-        for rule in rules {
-            let missing = (rule.sources + rule.tests).filter { !Repository.exists($0) }
-            #expect(missing == [], "\(rule.names)")
-            #expect(rule.tests.allSatisfy { $0.hasPrefix("Tests/") }, "\(rule.names)")
+    @Test("every rule is cited by a test", .long)
+    func rulesAreTested() throws {
+        let tests = Repository.files.filter {
+            $0.path.hasPrefix("Tests/") && !$0.path.hasPrefix("Tests/RepositoryTests/")
         }
-    }
-
-    @Test("each test file listed for a rule cites that rule")
-    func testsNameTheirRules() throws {
-        for rule in try Self.rules() {
-            let silent = rule.tests.filter { path in
-                guard let file = Repository.file(path) else { return false }
-                let named = Set(file.lines.flatMap(Self.names(in:)))
-                return named.isDisjoint(with: rule.names)
-            }
-            #expect(silent == [], "\(rule.names)")
-        }
+        let cited = Set(tests.flatMap { $0.lines.flatMap(Self.names(in:)) })
+        #expect(try Self.rules().filter(cited.isDisjoint) == [])
     }
 
     @Test("every rule cited in a source or test file is in docs/internals/rules.md", .long)
     func namesAreKnown() throws {
-        let known = Set(try Self.rules().flatMap(\.names))
+        let known = Set(try Self.rules().joined())
         let unknown = Repository.swiftFiles.flatMap { file in
             file.file.lines.enumerated().flatMap { index, line in
                 Self.names(in: line).filter { !known.contains($0) }.map {
@@ -76,7 +57,7 @@ struct RuleTests {
                 asserted.formUnion(argument.matches(of: /"([A-Z]\d+)"/).map { String($0.1) })
             }
         }
-        #expect(asserted.symmetricDifference(try Self.rules().flatMap(\.names)).sorted() == [])
+        #expect(asserted.symmetricDifference(try Self.rules().joined()).sorted() == [])
     }
 
     /// Returns the rule numbers cited in parentheses in a comment or test title, such as
