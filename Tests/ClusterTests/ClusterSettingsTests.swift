@@ -67,6 +67,20 @@ extension ClusterTests {
             }
         }
 
+        @Test("a change that a live member has not confirmed exits with 3, and names the member")
+        func unconfirmed() async throws {
+            // Probes are so rare that the paused member is not declared dead during the test.
+            try await ProcessCluster.run(arguments: ["--gossip-probe-interval", "60s"]) { cluster in
+                cluster.pause(2)
+                defer { cluster.resume(2) }
+                for line in ["config set max-value-size 2m", "rule set logs/ --ttl 1h"] {
+                    let set = try await Self.tool(line + " --timeout 5s", at: 0, cluster)
+                    #expect(set.output.contains("n3 has not confirmed it"), "\(set.output)")
+                    #expect(set.code == 3, "\(line)")
+                }
+            }
+        }
+
         @Test("the safe flag wins at formation, and config set changes all nodes for good")
         func change() async throws {
             try await ProcessCluster.run(starting: false) { cluster in

@@ -5,17 +5,15 @@ import GrepvineJSON
 
 /// The commands that manage the lifetimes and schemas of key prefixes.
 extension Command {
-    private static let rolloutHelp =
-        "Waits until each live member has applied the change. Exit code 3 means that one has not"
-        + " confirmed it within --timeout; the change stays in effect."
-
     package static let ruleSet = Command(
         "rule set", arguments: "PREFIX",
         summary: "Set the lifetime and the schema of documents under a key prefix.",
         details: [
-            "Replaces the rule for PREFIX. Rules apply to HTTP writes and to `import`, but not to"
-                + " Redis commands, `set`, `load` or `restore`. Stored documents do not change.",
-            rolloutHelp,
+            "Replaces the rule for PREFIX. Rules apply to HTTP writes, `import`, the MCP"
+                + " tools, the JSON commands of Redis and the Swift client's calls with a path."
+                + " They do not apply to other Redis commands or Swift calls, `set`, `load` or"
+                + " `restore`. Stored documents do not change.",
+            SettingRollout.help,
         ]
     ) { invocation in
         let prefix = invocation.arguments[0].bytes
@@ -36,7 +34,7 @@ extension Command {
 
     package static let ruleDelete = Command(
         "rule delete", arguments: "PREFIX", summary: "Delete the rule for a key prefix.",
-        details: ["Exit code 1 means that there is no such rule.", rolloutHelp]
+        details: ["Exit code 1 means that there is no such rule.", SettingRollout.help]
     ) { invocation in
         let prefix = invocation.arguments[0].bytes
         let rollout = try await invocation.cluster.use { client in
@@ -118,6 +116,6 @@ extension Invocation {
             rollout.writeProgress(to: &json)
         }
         console.output.write(values[.json] ? json : rollout.text(value: outcome))
-        return rollout.pending.isEmpty ? .success : .partial
+        return rollout.exitCode
     }
 }

@@ -6,6 +6,11 @@ import GrepvineReports
 
 /// The result of a change of the cluster settings: which members have applied the new version.
 package struct SettingRollout: Sendable {
+    /// The paragraph that explains `wait` and `exitCode` in the help of a command.
+    package static let help =
+        "Waits until each live member has applied the change. Exit code 3 means that one has not"
+        + " confirmed it within --timeout; the change stays in effect."
+
     package let name: String
     /// The topology that contains the change.
     package let topology: Topology
@@ -20,6 +25,8 @@ package struct SettingRollout: Sendable {
 
     /// The names of the live members that have not confirmed the change.
     package var pending: [String] { names { !applied.contains($0) && !down.contains($0) } }
+
+    package var exitCode: ExitCode { pending.isEmpty ? .success : .partial }
 
     private func names(where isIncluded: (NodeID) -> Bool) -> [String] {
         topology.members.filter { isIncluded($0.id) }.map(\.name).sorted()

@@ -24,8 +24,7 @@ extension Command {
                 + ". Values are written as for the flags of `serve`. A change of replicas or of a"
                 + " weight starts a rebalance.",
             "Asks first if the change would make nodes evict data that they hold now.",
-            "Waits until each live member has applied the change. Exit code 1 means that one has"
-                + " not confirmed it within --timeout; the change stays in effect.",
+            SettingRollout.help,
         ]
     ) { invocation in
         let name = "\(invocation.arguments[0])"
@@ -38,7 +37,7 @@ extension Command {
             return rollout
         }
         invocation.print(rollout.text, json: rollout.json)
-        return rollout.pending.isEmpty ? .success : .negative
+        return rollout.exitCode
     }
 }
 
