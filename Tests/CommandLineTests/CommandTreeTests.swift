@@ -125,6 +125,14 @@ struct CommandTreeTests {
         }
     }
 
+    @Test("the help of the chaos group warns against its use in production")
+    func chaosHelp() async {
+        let words = await ToolRun(["help", "chaos"]).output.split(whereSeparator: \.isWhitespace)
+        let text = words.joined(separator: " ")
+        #expect(text.contains("Unstable:") && text.contains("Do not enable that in production"))
+        #expect(await !ToolRun(["help", "rule"]).output.contains("production"))
+    }
+
     @Test("the version command names the commit and the formats, as text or JSON")
     func version() async {
         let commit = buildCommit()

@@ -5,10 +5,35 @@ import GrepvineJSON
 /// The fault injection commands. Each goes to one node, which applies the faults to its own
 /// internode traffic, and prints the faults then active.
 extension Command {
+    /// The paragraphs of `grepvine help chaos`.
+    package static let chaosOverview: [String] = [
+        "These commands drop, delay or duplicate messages between nodes, so that you can"
+            + " test a cluster under network faults. Only a node that was started with"
+            + " --enable-chaos accepts them. Do not enable that in production: any client that can"
+            + " reach the port, or any administrator if logins are required, can then isolate the"
+            + " node.",
+        "Each command affects only the node given by --server. --peer selects one peer or"
+            + " all, and --direction is in, out or both, as seen from that node. A new fault"
+            + " replaces the previous one for the same peer and direction, and a fault for one"
+            + " peer overrides a fault for all peers. --for removes the fault after the given"
+            + " time.",
+        "Faults apply to each gossip packet (UDP) and each frame (TCP) independently;"
+            + " handshakes are exempt. A frame is dropped entirely, so its request gets no reply."
+            + " Delayed frames keep their order, and delayed packets may not. A node delays at"
+            + " most 16 MiB of messages at a time, and drops the rest.",
+        "A partition drops all messages in its direction. Existing connections stay open,"
+            + " but no new ones are made while either direction is blocked.",
+        "Client traffic is never affected, so these commands always reach the node. A"
+            + " benchmark under --delay therefore favours a Swift client that coordinates its own"
+            + " requests.",
+        "The node logs the warning chaos-enabled at startup, and chaos-set, chaos-healed or"
+            + " chaos-ended for every change.",
+    ]
+
     private static let scopeHelp =
         "Faults apply only at the node given by --server, to its gossip and data traffic"
         + " with other nodes. Client traffic is never affected. The node must have been"
-        + " started with --enable-chaos."
+        + " started with --enable-chaos. See also `grepvine help chaos`."
 
     package static let chaosSet = Command(
         "chaos set", summary: "Drop, delay or duplicate messages between nodes.",

@@ -74,7 +74,10 @@ extension Command {
     }
 
     package static let ttl = Command(
-        "ttl", arguments: "KEY", summary: "Print the time to live of a key in seconds, or `never`."
+        "ttl", arguments: "KEY", summary: "Print the time to live of a key in seconds, or `never`.",
+        details: [
+            "Exit code 1 means that the key does not exist."
+        ]
     ) { invocation in
         let level = invocation.values[.consistency]
         let found = try await invocation.cluster.use {
@@ -87,7 +90,10 @@ extension Command {
     }
 
     package static let expire = Command(
-        "expire", arguments: "KEY DURATION|never", summary: "Set or remove the expiry of a key."
+        "expire", arguments: "KEY DURATION|never", summary: "Set or remove the expiry of a key.",
+        details: [
+            "Exit code 1 means that the key does not exist."
+        ]
     ) { invocation in
         let level = invocation.values[.consistency]
         let argument = invocation.arguments[1]

@@ -8,8 +8,13 @@ extension Command {
         details: [
             "Queries every member. Exit code 1 means that the cluster is unhealthy; the"
                 + " first lines of the output list the problems.",
-            "A cluster is healthy when all members are alive and responding, have"
-                + " recovered their partitions, and can accept writes.",
+            "A cluster is healthy when all members are alive and responding, have recovered"
+                + " their partitions, can accept writes, and report no other problem. Such"
+                + " problems include missed writes that a member has yet to fetch, unequal memory"
+                + " limits, outdated cluster settings, an expired certificate, and a second"
+                + " cluster with the same name.",
+            "A rebalance, a node that waits to join and other warnings do not change the"
+                + " exit code.",
         ]
     ) { invocation in
         let health = try await invocation.cluster.use { client in

@@ -10,7 +10,8 @@ extension Command {
         details: [
             "Flags and output follow ripgrep, with keys in place of paths; the default"
                 + " order is by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
-                + " partitions or values could not be searched (see standard error).",
+                + " partitions or values could not be searched or a count is incomplete (see"
+                + " standard error), 4 no node reachable.",
             "Patterns use RE2 syntax and match in linear time; backreferences and"
                 + " look-around are not supported. The pattern is optional with --json-path, --and,"
                 + " --not, --fields, --total and --count-by.",
@@ -18,12 +19,19 @@ extension Command {
                 + " escapes. MessagePack, pickle, PHP, Marshal and Java values are read as JSON."
                 + " Of a"
                 + " binary line, the text around each match is printed, with hexadecimal escapes.",
-            "With --delete or --expire, counts the matching documents at QUORUM, asks, and starts a"
-                + " job that changes them. Documents written after the count began are left alone."
-                + " Interrupting the command does not stop the job; see `grepvine jobs`.",
-            "With --follow, prints the existing matches and then the matches of each document that"
-                + " is written, until Ctrl-C, --limit, --timeout or --once ends it. The exit code"
-                + " is 3 if matches may have been missed.",
+            "With --delete or --expire, counts the matching documents at QUORUM, asks, and"
+                + " starts a job that changes them. Documents written after the count began are"
+                + " left alone. Interrupting the command does not stop the job; see `grepvine"
+                + " jobs`.",
+            "The exit code is then 0 if the job has completed, or has started with"
+                + " --no-wait; 1 if nothing matches; and 2 after an error or an answer other than"
+                + " yes. It is 3 if matches may remain: the count was incomplete, values were"
+                + " unreadable, or the job was cancelled, has failed or found documents that the"
+                + " user may not change.",
+            "With --follow, prints the existing matches and then the matches of each"
+                + " document that is written, until Ctrl-C, --limit, --timeout or --once ends it."
+                + " The exit code is 0 if a document matched and 1 if none did, also after Ctrl-C."
+                + " It is 3 if matches may have been missed.",
         ],
         unsupportedFlags: UnsupportedGrepFlags.reasons
     ) { invocation in

@@ -6,11 +6,14 @@ extension Command {
         "leave", arguments: "NAME...", arity: 1...Int.max,
         summary: "Move all data away from live members, and stop them.",
         details: [
-            "Refuses if the other members are too few for the replication factor, or lack the"
-                + " space. For a process with several cores, give the process's --name.",
-            "Waits until the members have left and stopped. Exit code 1 means that the leave was"
-                + " aborted or that --timeout expired. Interrupting the command does not abort"
-                + " the leave; `grepvine topology abort` does.",
+            "Refuses if the other members lack the space, or are too few for the"
+                + " replication factor. A cache, which has s3fifo and no data directories, may"
+                + " shrink to one process. For a process with several cores, give the process's"
+                + " --name.",
+            "Waits until the members have left and stopped. Exit code 1 means that the"
+                + " leave was aborted, that --timeout expired, or that a member has left but still"
+                + " runs. Interrupting the command does not abort the leave; `grepvine topology"
+                + " abort` does.",
         ]
     ) { invocation in
         try await invocation.watchTopology { watcher in

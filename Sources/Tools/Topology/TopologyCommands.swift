@@ -42,14 +42,19 @@ extension Command {
 
     package static let topologyApply = Command(
         "topology apply", summary: "Admit the nodes that wait to join.",
-        details: ["New nodes need this only if auto-join is off. They join in one rebalance."]
+        details: [
+            "New nodes need this only if auto-join is off. They join in one rebalance.",
+            "With --wait, exit code 1 means that the join was aborted, that a joining node"
+                + " was removed, or that --timeout expired.",
+        ]
     ) { try await $0.start(.join) }
 
     package static let topologyAbort = Command(
         "topology abort", summary: "Stop the current rebalance and move the partitions back.",
         details: [
-            "Members that were leaving stay. Nodes that were joining hand their partitions back"
-                + " and stop. The removal of a dead member cannot be aborted."
+            "Members that were leaving stay. Nodes that were joining hand their partitions"
+                + " back and stop. The removal of a dead member cannot be aborted.",
+            "With --wait, exit code 1 means that --timeout expired.",
         ]
     ) { try await $0.start(.abort) }
 
@@ -59,7 +64,8 @@ extension Command {
         details: [
             "Exit code 0 means that without the named members every partition keeps enough"
                 + " reachable, recovered owners for QUORUM, and the council keeps a majority."
-                + " Otherwise the exit code is 1, and the output gives the reasons.",
+                + " Otherwise the exit code is 1, and the output gives the reasons. An unknown"
+                + " name gives code 2.",
             "In a full cache, the output also estimates the values that a crash of the members"
                 + " would lose, because they have the only copy.",
         ]

@@ -13,8 +13,9 @@ extension Command {
                 + " skipped. If the node fails, the command continues at another one. When it ends,"
                 + " it prints a cursor on standard error, from which a later run can continue.",
             "If changes may have been missed, it reports a gap and continues. Exit codes: 0"
-                + " success, also after Ctrl-C, 2 error, 3 there was a gap or the command ended"
-                + " early, 4 no node reachable.",
+                + " the output is complete up to its cursor, also after Ctrl-C; 2 error; 3 there"
+                + " was a gap, partitions were unreachable at the end, or the command ended before"
+                + " --existing or --once had finished; 4 no node reachable.",
         ]
     ) { invocation in
         let values = invocation.values

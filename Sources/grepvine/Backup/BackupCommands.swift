@@ -92,7 +92,11 @@ extension Command {
 
     static let backupList = Command(
         "backup list", arguments: "DIRECTORY",
-        summary: "List the backups in a directory, oldest first."
+        summary: "List the backups in a directory, oldest first.",
+        details: [
+            "Exit code 1 means that the directory has no finished backup, 3 that a manifest"
+                + " is corrupt."
+        ]
     ) { invocation in
         let path = invocation.path
         let (found, corrupt) = try BackupManifest.all(at: path)

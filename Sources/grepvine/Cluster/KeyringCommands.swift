@@ -25,7 +25,10 @@ extension Command {
 
     static let keyringList = Command(
         "keyring list", summary: "List the IDs of the gossip keys installed on each node.",
-        details: ["The primary key, marked with *, encrypts outgoing gossip; all keys can decrypt."]
+        details: [
+            "The primary key, marked with *, encrypts outgoing gossip; all keys can decrypt.",
+            "Exit code 3 means that some node does not have the current keyring.",
+        ]
     ) { invocation in
         let report = try await invocation.cluster.proxied.use { try await $0.keyring() }
         return invocation.print(report)

@@ -42,6 +42,11 @@ extension Command {
         ]
     }
 
+    /// The paragraphs that the help of this command's group has after its list of commands.
+    var groupDetails: [String] {
+        name.hasPrefix("chaos ") ? stabilityNote + Self.chaosOverview : []
+    }
+
     var settings: [Setting] { Setting.accepted(by: name) }
 
     /// The commands whose names begin with this one's, such as `topology plan` for `topology`.

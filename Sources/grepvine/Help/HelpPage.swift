@@ -43,7 +43,9 @@ enum HelpPage {
 
     static func group(_ commands: [Command]) -> String {
         "Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]\n\n" + list(commands) + "\n"
-            + commands.prefix(1).flatMap(\.stabilityNote).map { "\n\($0)\n" }.joined()
+            + commands.prefix(1).flatMap(\.groupDetails).map {
+                "\n" + layout.paragraph($0, indent: 0)
+            }.joined()
     }
 
     private static func list(_ commands: [Command]) -> String {

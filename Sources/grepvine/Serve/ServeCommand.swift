@@ -22,8 +22,11 @@ extension Command {
                 + " or --insecure.",
             "SIGTERM or SIGINT shuts the node down gracefully; a second signal exits immediately."
                 + " A node without --data first hands its partitions to the other members.",
-            "Exit code 2 means that a restart cannot help, as with invalid settings. Code 5 means"
-                + " that it may, as with a port that is in use. Code 3 follows a failed handover.",
+            "Exit code 0 follows a shutdown or a leave. Code 2 means that a restart cannot"
+                + " help, as with invalid settings or files, a name that is taken or a member that"
+                + " was removed. Code 5 means that it may, as with a port or data directory that"
+                + " is in use, an address that is not assigned or a disk fault. Code 3 follows a"
+                + " failed handover.",
         ]
     ) { invocation in
         let plan = try ServePlan(invocation.values, invocation.console)

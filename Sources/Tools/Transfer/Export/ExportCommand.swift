@@ -12,8 +12,9 @@ extension Command {
             "Writes one line for each key, with its type, expiry time and value, to FILE or to"
                 + " standard output. `grepvine import` restores them exactly. Keys are listed and"
                 + " read at QUORUM while writes continue, so an export is not a snapshot.",
-            "FILE is replaced only by a complete export. Exit code 3 means that some keys are"
-                + " missing; the others are then in FILE.partial.",
+            "FILE is replaced only by a complete export. Exit code 3 means that some keys"
+                + " are missing; the others are then in FILE.partial. After any other error,"
+                + " including a closed pipe, the exit code is 2 or 4.",
         ]
     ) { invocation in
         let console = invocation.console

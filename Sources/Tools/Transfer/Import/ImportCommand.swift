@@ -16,12 +16,16 @@ extension Command {
                 + " after an interruption, and with --key shares the work if it runs several times"
                 + " at once, also on other hosts. After the job has ended, the command imports the"
                 + " whole file again under the same keys. Other inputs cannot be resumed.",
-            "Exit code 3 means that lines were rejected, which are listed on standard error,"
-                + " that the import was interrupted or cancelled, or that keys were evicted.",
-            "With --from instead of FILE, the command copies the keys of a running Redis or Valkey"
-                + " server or cluster, with their expiry times. The copy is not a snapshot: stop"
-                + " the writes to the source first. Exit code 3 then means that the copy is"
-                + " incomplete; each key that was not copied is named on standard error.",
+            "Exit code 2 means that the input could not be read or has changed, or that the"
+                + " cluster refused a batch or stayed unavailable. Code 3 means that lines were"
+                + " rejected, which are listed on standard error, that the import was interrupted"
+                + " or cancelled, or that keys may have been evicted.",
+            "With --from instead of FILE, the command copies the keys of a running Redis or"
+                + " Valkey server or cluster, with their expiry times. The copy is not a snapshot:"
+                + " stop the writes to the source first. Exit code 2 then means that the copy did"
+                + " not start, and 4 that the source or the cluster was unreachable at the start."
+                + " Code 3 means that the copy is incomplete; each key that was not copied is"
+                + " named on standard error.",
         ]
     ) { invocation in
         if try MigrationOptions.isRequested(by: invocation) {
