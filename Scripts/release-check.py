@@ -21,8 +21,6 @@ import sys
 import time
 
 REPORT = ".build/release-check/report.md"
-# The committed copy, from which a clone without a report of its own continues.
-PUBLISHED_REPORT = pathlib.Path("docs/internals/release-report.md")
 # Pathspecs of the files that make up a release, and of those that its test tools are built from.
 RELEASED_FILES = [".", *(f":!{path}" for path in ("docs", "Tests", "bench", "findings", "*.md"))]
 TOOL_FILES = ["Tests/Simulation", "Tests/grepvine-sim", "bench/library"]
@@ -179,10 +177,9 @@ def format_report(results, names):
     ran = {name: results[name] for name in names if name in results}
     rows = "".join(f"| `{name}` | {' | '.join(result)} |\n" for name, result in ran.items())
     return f"""{heading()}
-`make release-check` last wrote this page on {time.strftime("%F")}, on {platform.machine()} with \
+`make release-check` last wrote this report on {time.strftime("%F")}, on {platform.machine()} with \
 {os.cpu_count()} cores.
-[Releases](releasing.md#the-release-check) describes the parts, and
-[What was never tried](../reference/untested.md) lists what none of them covers.
+`docs/internals/releasing.md` describes the parts.
 
 - Parts that failed: {listing(name for name in ran if ran[name].outcome != PASSED)}.
 - Parts that were not run: {listing(name for name in names if name not in ran)}.
@@ -216,8 +213,6 @@ def main(patterns, report):
     commit = last_commit(RELEASED_FILES)
     parts, failed = all_parts(commit), []
     WORK.mkdir(parents=True, exist_ok=True)
-    if PUBLISHED_REPORT.exists() and not os.path.exists(report):
-        shutil.copy(PUBLISHED_REPORT, report)
     for name in select(parts, patterns):
         head = git("rev-parse", "--short=12", "HEAD")
         require_checked_out(head)

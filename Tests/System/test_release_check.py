@@ -52,13 +52,12 @@ def test_a_passed_part_runs_again_only_after_a_change():
     assert REPORT.read_text().endswith(" |\n" + notes)
 
 
-def test_another_clone_continues_from_the_committed_report():
+def test_another_clone_continues_from_a_shared_report():
     commit()
-    check("model")
-    require("install", "-D", REPORT, "docs/internals/release-report.md")
-    commit()
-    REPORT.unlink()
-    assert check("model", "fuzz") == (0, ["fuzz"])
+    shared = REPORT.with_name("shared.md")
+    assert check("--report", shared, "model") == (0, ["model"])
+    assert check("--report", shared, "model", "fuzz") == (0, ["fuzz"])
+    assert not REPORT.exists() and require("git", "status", "--porcelain") == ""
 
 
 @pytest.mark.parametrize("output", [SUMMARIES + "model fails\n", "2 targets\n"])
