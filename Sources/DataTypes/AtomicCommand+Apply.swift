@@ -65,7 +65,7 @@ extension AtomicCommand {
 
     static let hiddenCommands: [CommandDefinition] =
         systemCommands + computeCommands + [
-            .hidden(batchName, traits: [.editsInPlace, .headerOnly], batchHandler),
+            .hidden(batchName, traits: .editsInPlace, batchHandler),
             .hidden(CollectionUpload.commandName, uploadHandler),
             chunkRewrite, blockingAttempt, putBack,
         ]
@@ -78,8 +78,7 @@ extension AtomicCommand {
     /// unchanged. If the value's `ChunkCache` is incomplete afterwards, both must be discarded.
     package func apply(to value: inout StoredValue?, _ context: Context) -> CommandReply {
         guard !isNoOp else {
-            return value.flatMap { arguments.isEmpty && !$0.isWitness ? .bytes($0.bytes) : nil }
-                ?? .null
+            return value.flatMap { arguments.isEmpty ? .bytes($0.bytes) : nil } ?? .null
         }
         guard let definition, definition.handler != nil else {
             return .error("ERR '\(name)' is not a single-key command")
@@ -89,24 +88,6 @@ extension AtomicCommand {
         } catch {
             return error.reply
         }
-    }
-
-    /// Applies the command to the witness of a value whose holder cannot be reached (rule E6).
-    ///
-    /// If it needs the bytes, a command or batch that only reads gets a miss. Any other changes
-    /// nothing, and its reply is an error with the code `needsHolder`.
-    package func apply(toWitness value: inout StoredValue?, _ context: Context) -> CommandReply {
-        var result = value
-        let reply = apply(to: &result, context)
-        guard reply.needsHolder || isBatch && reply.elements.contains(where: \.needsHolder) else {
-            value = result
-            return reply
-        }
-        guard !hasVersionCondition, !parts.contains(where: \.mayWrite) else {
-            return CommandFailure.needsHolder.reply
-        }
-        result = nil
-        return apply(to: &result, context)
     }
 
     /// The work of a short command that can take long (docs/design/node.md).
@@ -205,9 +186,6 @@ extension CommandDefinition {
         _ context: AtomicCommand.Context
     ) throws(CommandFailure) -> CommandReply {
         guard let handler else { throw .syntax }
-        if value?.isWitness == true, !traits.contains(.headerOnly) {
-            throw collection == nil ? .needsHolder : .wrongType
-        }
         if isWrite, traits.contains(.editsInPlace), context.allowsChunks {
             return try handler(&value, arguments, context)
         }

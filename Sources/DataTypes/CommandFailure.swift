@@ -19,9 +19,6 @@ package struct CommandFailure: Error {
         text: "ERR the command needs data that is not loaded yet", code: .other,
         isMissingInput: true)
 
-    package static let needsHolder = CommandFailure.error(
-        "ERR the command needs a value whose holder cannot be reached", .needsHolder)
-
     static func tooLarge(_ subject: String, _ size: Int, limit: Int) -> CommandFailure {
         CommandFailure.error(
             "ERR \(subject) would have \(size) bytes, the limit is \(limit)"

@@ -17,8 +17,8 @@ package struct ValueSize: Sendable {
         case .stream(let stream):
             bytes = stream.chunkIndexes.reduce(value.bytes.count) { $0 + $1.bytes }
             elements = stream.count
-        case .witness, nil:
-            bytes = value.witness?.length ?? value.bytes.count
+        case .omitted, nil:
+            bytes = value.omittedLength ?? value.bytes.count
             elements = 1
         }
     }

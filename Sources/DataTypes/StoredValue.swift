@@ -5,12 +5,12 @@ package import GrepvineDistCore
 /// A collection is stored as text. Commands change its parsed form in place, which is encoded again
 /// only when its bytes are needed.
 package struct StoredValue: Sendable {
-    /// The form of a collection on which commands work, or the witness of a string.
+    /// The form of a collection on which commands work, or the length of a string without its bytes.
     indirect enum ParsedForm: Sendable {
         case list(ListValue)
         case table(TableValue)
         case stream(StreamValue)
-        case witness(Witness)
+        case omitted(length: Int)
     }
 
     package var expiry: GrepvineTime? { didSet { if expiry != oldValue { stamp = 0 } } }
@@ -34,8 +34,8 @@ package struct StoredValue: Sendable {
 
     /// Creates a string whose bytes are not here. Only commands with the trait `headerOnly` can
     /// run on it.
-    package init(witness: Witness, _ contentType: GrepvineContentType, expiry: GrepvineTime?) {
-        parsed = .witness(witness)
+    package init(omitting length: Int, _ contentType: GrepvineContentType, expiry: GrepvineTime?) {
+        parsed = .omitted(length: length)
         self.contentType = contentType
         self.expiry = expiry
     }
@@ -60,16 +60,13 @@ package struct StoredValue: Sendable {
         chunks = old?.chunks
     }
 
-    /// Nil unless the value is a string whose bytes are not here.
-    package var witness: Witness? {
-        guard text == nil, case .witness(let witness) = parsed else { return nil }
-        return witness
+    /// The length of a string whose bytes are not here; nil for any other value.
+    package var omittedLength: Int? {
+        guard text == nil, case .omitted(let length) = parsed else { return nil }
+        return length
     }
 
-    @inline(__always)
-    package var isWitness: Bool { text == nil && witness != nil }
-
-    /// The encoded value, which must not be a witness.
+    /// The encoded value, which must not be omitted.
     package var bytes: [UInt8] {
         get { text ?? encoded }
         set {
@@ -85,7 +82,7 @@ package struct StoredValue: Sendable {
         case .list(let list): list.index.onlyText(nil) ?? []
         case .table(let table): table.isChunked ? table.root : table.onlyText ?? []
         case .stream(let stream): stream.text
-        case .witness: invariantFailure(rule: "E6", "a command has read the bytes of a witness")
+        case .omitted: invariantFailure("a command that needs only a header has read the bytes")
         case nil: preconditionFailure("a command has not stored its \(contentType.redisName)")
         }
     }
@@ -100,7 +97,7 @@ package struct StoredValue: Sendable {
 
     /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.
     package mutating func cacheEncoding() {
-        if text == nil, !isWitness { text = encoded }
+        if text == nil, omittedLength == nil { text = encoded }
     }
 
     /// Parses a collection once for the commands that follow. They report a corrupt one.
@@ -126,7 +123,7 @@ package struct StoredValue: Sendable {
         case .list(let list) where !contentType.isChunked: list.index.bytes
         case .table(let table) where !table.isChunked: table.bytes
         case .stream(let stream): stream.maxEncodedSize
-        case .witness(let witness): witness.length
+        case .omitted(let length): length
         default: encoded.count
         }
     }
@@ -147,7 +144,9 @@ extension StoredValue: Equatable {
         else {
             return false
         }
-        if left.isWitness || right.isWitness { return left.witness == right.witness }
+        if left.omittedLength != nil || right.omittedLength != nil {
+            return left.omittedLength == right.omittedLength
+        }
         // The text of a root record lacks the contents of unstored chunks.
         if left.contentType.isChunked, left.text == nil || right.text == nil {
             switch (left.parsed, right.parsed) {

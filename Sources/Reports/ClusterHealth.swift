@@ -23,8 +23,6 @@ package struct ClusterHealth: Sendable {
     package private(set) var title = ""
     package private(set) var nodes: [MemberHealth] = []
     package private(set) var warnings: [String] = []
-    /// The values that have one copy, estimated from the witnesses on their other owners.
-    package private(set) var singleCopies = (keys: 0, bytes: 0)
 
     /// Creates a report without members, for a cluster that has not formed yet.
     package init(problems: [String]) { self.problems = problems }
@@ -47,9 +45,6 @@ package struct ClusterHealth: Sendable {
                     + " whether it is waiting to join"
             } + reported + nodes.flatMap(\.certificateWarnings) + Self.rebalanceNotes(topology)
         let copies = topology.targetCopies
-        let reports = nodes.compactMap(\.health)
-        singleCopies.keys = reports.map(\.witnesses).reduce(0, &+) / max(1, copies - 1)
-        singleCopies.bytes = reports.map(\.witnessedBytes).reduce(0, &+) / max(1, copies - 1)
         let alive = nodes.count { $0.member.liveness == .alive }
         title =
             "cluster \(topology.cluster): \(alive) of \(nodes.count.counted("member")) alive,"
@@ -99,8 +94,6 @@ package struct ClusterHealth: Sendable {
             json.member("hit_ratio", recentReads.hitRatio)
             json.member("evicted_miss_ratio", recentReads.evictedMissRatio)
             json.member("indexed_ratio", indexedRatio)
-            json.member("single_copy_keys", singleCopies.keys)
-            json.member("single_copy_bytes", singleCopies.bytes)
         }
     }
 }

@@ -48,8 +48,6 @@ package struct SearchScheduler {
     private struct SharingKey: Hashable {
         let query: GrepQuery
         let partitions: PartitionSet
-        /// A scan adopts later snapshots, which must have no unreported witnesses (rule G6).
-        let witnessedPartitions: PartitionSet
         let after: GrepPosition?
         let position: GrepPosition?
         /// The ID of a confirmation or a slice. They select their own documents, and share nothing.
@@ -58,7 +56,6 @@ package struct SearchScheduler {
         init(_ task: SearchTask) {
             query = task.query
             partitions = task.partitions
-            witnessedPartitions = task.witnessedPartitions
             after = task.after
             position = task.position
             exclusiveID = task.newerVersions != nil || task.isSlice ? task.id : nil

@@ -33,7 +33,6 @@ final class SearchScope {
     private let positions: [GrepPosition]
     /// Whether a record's header gives its rank, so that `contains` can test the positions.
     private let knowsRanks: Bool
-    private let coversWitnesses: Bool
     /// Whether every document in the partitions passes the filters and the positions.
     let isUnfiltered: Bool
     /// Whether that holds for every document with the query's prefix.
@@ -46,19 +45,15 @@ final class SearchScope {
         order = task.query.order
         positions = [task.position, task.after].compactMap { $0 }
         knowsRanks = !task.query.sortsByField
-        // A confirmation keeps a listed key whose newer version is a witness.
-        coversWitnesses =
-            task.newerVersions == nil ? !task.query.needsHolders : task.query.listsKeys
         admitsWholePrefix = positions.isEmpty && selector.admitsWholePrefix
         isUnfiltered = admitsWholePrefix && task.query.keyPrefix.isEmpty
     }
 
     /// Returns whether a record is an unexpired value in a requested partition that passes the
-    /// filters and follows the resume position. Only a listing of keys covers a witness.
+    /// filters and follows the resume position.
     @inline(__always)
     func contains(_ record: RecordView) -> Bool {
         guard !record.isTombstone, partitions.contains(record.partition) else { return false }
-        if record.isWitness, !coversWitnesses { return false }
         if let expiry = record.expiry, expiry <= time { return false }
         return isUnfiltered ? !record.contentType.isHidden : passesFilters(record)
     }

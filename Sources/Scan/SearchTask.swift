@@ -33,8 +33,6 @@ package struct SearchTask: Sendable {
     package var hasCollections = true
     /// The number of partitions that have values in the snapshot. It affects only the speed.
     package var storedPartitions = Partition.count
-    /// The requested partitions that have witnesses in the snapshot.
-    package var witnessedPartitions = PartitionSet()
     /// Whether the snapshot is a `StoreSlice`, which may have only a part of a partition.
     package var isSlice = false
     /// For a confirmation, the only documents to search, in key order. Each yields a hit or a

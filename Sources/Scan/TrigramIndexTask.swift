@@ -38,11 +38,7 @@ package struct TrigramIndexTask: Sendable {
             }
             let record = segment.record(at: offset)
             guard segment.isIntact(record) else { return corruption }
-            let isLive = !record.isTombstone && !segment.isDead(at: offset)
-            if isLive, record.isWitness {
-                // Listings find keys in the document table, so a witness is an empty document.
-                builder.add(Self.input(record, at: offset, forms: .plain))
-            } else if isLive {
+            if !record.isTombstone, !segment.isDead(at: offset) {
                 guard let original = decompressor.original(of: record, segment.dictionaries)
                 else { return corruption }
                 let forms = original.valueForms
@@ -55,7 +51,7 @@ package struct TrigramIndexTask: Sendable {
                     isPartial: record.contentType == .chunk || record.contentType.isChunked)
             }
             offset += record.size
-            originalBytes += record.isWitness ? record.size : record.originalSize
+            originalBytes += record.originalSize
             if !record.isCompressed { plainBytes += record.size }
         }
         var isCorrupt = false
@@ -112,7 +108,7 @@ package struct TrigramIndexTask: Sendable {
     private static func input(_ record: RecordView, at offset: Int, forms: ValueForms) -> IndexInput
     {
         let key = offset + RecordLayout.headerSize
-        let length = record.contentType == .chunkByName || record.isWitness ? 0 : record.valueLength
+        let length = record.contentType == .chunkByName ? 0 : record.valueLength
         let value = record.isCompressed && length > 0 ? 0 : offset + record.valueStart
         return IndexInput(
             record: offset..<offset + record.size, key: key..<key + record.keyLength,

@@ -733,15 +733,4 @@ extension GrepQuery {
         pattern.isEmpty && options.inverted && !options.wholeWords && output == .keysWithoutMatch
             && !filter.examinesContent
     }
-
-    /// Whether the query selects every document and reads no value, so that a witness can be a hit.
-    package var listsKeys: Bool {
-        selectsEveryDocument && !decodesValues && binary == .text && timeField == nil
-    }
-
-    /// Whether a scan skips witnesses, and is incomplete without their values (rule G6). That of a
-    /// listing does so only if it asks all owners at QUORUM, as an export or a backup does.
-    package var needsHolders: Bool {
-        !listsKeys || consistency == .quorum && options.searchesAllOwners
-    }
 }

@@ -133,7 +133,7 @@ package final class ChangeJournal {
             isDelete ? .delete : .set, source.key, hash, source.version,
             contentType: isDelete ? .bytes : source.contentType,
             expiry: isDelete ? nil : source.expiry,
-            isRuledOut: source.witnessedLength == nil && rulesOut(source))
+            isRuledOut: rulesOut(source))
         // A copy of an expired value is journaled as its write and its expiry (rule F3).
         if source.kind == .tombstone, !isDelete {
             append(

@@ -12,9 +12,6 @@ struct PartitionCounters {
     var otherDatabaseValues = 0
     /// The number of values whose records exceed `largeRecordThreshold` bytes.
     var largeValues = 0
-    /// The number of values that are witnesses, and the lengths of the values that they stand for.
-    var witnesses = 0
-    var witnessedBytes = 0
     var tombstones = 0
     var tombstoneBytes = 0
     var expiring = 0
@@ -34,7 +31,6 @@ struct PartitionCounters {
     func agrees(with other: PartitionCounters) -> Bool {
         digest == other.digest && values == other.values && tombstones == other.tombstones
             && tombstoneBytes == other.tombstoneBytes && expiring == other.expiring
-            && witnesses == other.witnesses && witnessedBytes == other.witnessedBytes
     }
 
     mutating func add(_ isTombstone: Bool, _ expiry: Int64, _ clock: HybridTimestamp, _ size: Int) {
@@ -50,12 +46,6 @@ struct PartitionCounters {
             expiring += 1
             earliestExpiry = min(earliestExpiry, expiry)
         }
-    }
-
-    /// Counts a witness (1), or stops counting it (-1).
-    mutating func countWitness(of length: Int, by sign: Int) {
-        witnesses += sign
-        witnessedBytes += sign * length
     }
 
     /// Counts a value whose record has been replaced by one of another size.

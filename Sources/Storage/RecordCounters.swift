@@ -98,7 +98,6 @@ struct RecordCounters: ~Copyable {
             source.key, source.contentType, isTombstone: isTombstone, expires: expiry != 0,
             size: size)
         guard !isTombstone else { return }
-        if let length = source.witnessedLength { countWitness(of: length, number, by: 1) }
         countValue(source.key, source.contentType, number, expires: expiry != 0, by: 1)
     }
 
@@ -111,13 +110,7 @@ struct RecordCounters: ~Copyable {
         totals.remove(isTombstone, expiry, record.size)
         candidates.count(record, by: -1)
         guard !isTombstone else { return }
-        if record.isWitness { countWitness(of: record.valueLength, number, by: -1) }
         countValue(record.key, record.contentType, number, expires: expiry != 0, by: -1)
-    }
-
-    private mutating func countWitness(of length: Int, _ number: Int, by sign: Int) {
-        partitions[number].countWitness(of: length, by: sign)
-        totals.countWitness(of: length, by: sign)
     }
 
     /// Counts the compressed copy of a value in place of the stored record.
@@ -145,8 +138,6 @@ struct RecordCounters: ~Copyable {
         totals.tombstoneBytes += recomputed.tombstoneBytes - current.tombstoneBytes
         totals.expiring += recomputed.expiring - current.expiring
         totals.largeValues += recomputed.largeValues - current.largeValues
-        totals.witnesses += recomputed.witnesses - current.witnesses
-        totals.witnessedBytes += recomputed.witnessedBytes - current.witnessedBytes
         recomputed.expiringInternalValues = current.expiringInternalValues
         recomputed.internalValues = current.internalValues
         recomputed.otherDatabaseValues = current.otherDatabaseValues

@@ -12,7 +12,7 @@ package import GrepvineDistCore
 ///
 /// - the `Compactor` reclaims dead records, and a `FullCompaction` replaces all segments,
 /// - the `Compressor` shrinks values,
-/// - the `Demoter` replaces values by witnesses, and the `Evictor` removes them,
+/// - the `Evictor` removes values,
 /// - the `DiskTier` leaves them on disk.
 ///
 /// A component gets the store as an argument, and changes the index and the counters only through
@@ -30,7 +30,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     let compactor = Compactor()
     let fullCompaction = FullCompaction()
     private(set) var compressor = Compressor()
-    let demoter = Demoter()
     private(set) var evictor: Evictor
     let diskTier = DiskTier()
 
@@ -70,7 +69,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Returns the newest record of a key, even if it is a tombstone or has expired. The view is
     /// valid until the next mutation, and may be the input of that mutation unless the store
-    /// has a memory limit. Read its value through `original(of:)`, unless it is a witness.
+    /// has a memory limit. Read its value through `original(of:)`.
     package func find(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
@@ -125,7 +124,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Whether any value's record may be larger than 4 KiB.
     package var hasLargeRecords: Bool {
-        counters.totals.largeValues > 0 || hasLargeCompressedValues || hasWitnesses
+        counters.totals.largeValues > 0 || hasLargeCompressedValues
     }
     package var hasLargeCompressedValues: Bool { dictionaries.largeValues > 0 }
 
@@ -163,8 +162,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             searchIndexedBytes: segments.totals.indexedBytes,
             evictions: evictions,
             coldBytes: segments.totals.coldBytes - segments.totals.coldDeadBytes,
-            compression: compression, witnesses: counters.totals.witnesses,
-            witnessedBytes: counters.totals.witnessedBytes)
+            compression: compression)
     }
 
     /// Returns a point-in-time snapshot for other threads to read. Each key appears once, in no
@@ -234,10 +232,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         isCopy: Bool = false, admission: WriteAdmission = .ordinary
     ) -> MergeOutcome {
         precondition(!record.isCompressed, "a compressed record cannot be merged")
-        precondition(!record.isWitness || !record.isStub, "a witness on disk cannot be merged")
-        if record.isWitness, let rewritten = storedValue(rewrittenBy: record, hash) {
-            return rewritten.withSource { merge($0, hash, expected, isCopy: isCopy, admission) }
-        }
         var source = RecordWriter.Source(record)
         if !record.isStub { source.stored = record.start }
         return merge(source, hash, expected, isCopy: isCopy, admission)
@@ -340,7 +334,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         let old = stored?.footprint ?? 0
         let admission = source.admission(requested: admission, replacing: stored)
         // The record arrives uncompressed, and later writes compress it like its predecessor.
-        let original = stored.map { $0.isStub || $0.isWitness ? old : $0.originalSize } ?? 0
+        let original = stored.map { $0.isStub ? old : $0.originalSize } ?? 0
         guard
             admits(size, freeing: original, isTombstone: source.kind == .tombstone)
                 || reserveAdmits(size, freeing: old, admission)
@@ -492,7 +486,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             outcome.records += 1
             recomputed.digest.add(fingerprint(of: record))
             recomputed.add(record.isTombstone, record.expiryMilliseconds, record.clock, record.size)
-            if record.isWitness { recomputed.countWitness(of: record.valueLength, by: 1) }
         }
         outcome.isMiscounted = !recomputed.agrees(with: counters[partition])
         costlyInvariant(
@@ -544,8 +537,8 @@ extension RecordWriter.Source {
     @inline(__always)
     fileprivate func hasSameCounters(_ stored: RecordView) -> Bool {
         kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
-            && !stored.isTombstone && !stored.isExpiring && !stored.lacksPlainValue
-            && !stored.isStub && stored.size == size && witnessedLength == nil
+            && !stored.isTombstone && !stored.isExpiring && !stored.isCompressed
+            && !stored.isStub && stored.size == size
     }
 
     /// Two owners can evict a version at different times. All keep the later tombstone, so that
@@ -562,12 +555,12 @@ extension RecordWriter.Source {
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
         guard stored.contentType == contentType,
-            stored.valueLength == witnessedLength ?? value.count, stored.stamp == stamp
+            stored.valueLength == value.count, stored.stamp == stamp
         else {
             return false
         }
         // A spilled value is assumed to be equal, to avoid a disk read.
-        guard !stored.isStub, !stored.isWitness, witnessedLength == nil else { return true }
+        guard !stored.isStub else { return true }
         guard stored.isCompressed else { return stored.hasValue(value) }
         // The store's own decompressor may hold the source.
         return withExtendedLifetime(RecordDecompressor()) {
@@ -581,7 +574,6 @@ extension RecordWriter.Source {
             key: record.key, version: record.version, kind: record.kind, expiry: record.expiry,
             contentType: record.contentType, partition: record.partition, value: record.storedValue,
             stamp: record.stamp)
-        if record.isWitness { witnessedLength = record.valueLength }
     }
 }
 
@@ -801,20 +793,6 @@ extension RecordStore {
         dictionaries.count(copy, by: 1)
         replace(slot, stored, by: to)
         return true
-    }
-
-    /// Replaces a value by the witness at `address`, or a witness by the value there.
-    mutating func exchangeForm(
-        of stored: RecordView, in slot: UnsafeMutablePointer<UInt64>, for address: RecordAddress
-    ) {
-        let new = segments.bases.record(address)
-        invariant(
-            new.version == stored.version && new.isWitness != stored.isWitness, rule: "E3",
-            "\(new.version) replaces the other form of itself, and not \(stored.version)")
-        segments.didWrite(at: address)
-        removeFromCounters(stored, Int(stored.partition.number))
-        counters.add(RecordWriter.Source(new))
-        replace(slot, stored, by: address)
     }
 
     func isInMainQueue(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
@@ -1131,35 +1109,6 @@ extension RecordStore {
         guard evictor.mode != .spilling else { return }
         _ = evictor.setMode(configuration.spills ? .spilling : .paused, in: &self)
     }
-
-    /// Stores a value in place of its witness, if there is one. Returns false if there is no room.
-    package mutating func restore(_ value: RecordView, hash: KeyHash) -> Bool {
-        func witness(in store: borrowing RecordStore) -> RecordView? {
-            store.witness(of: value.key, hash).flatMap {
-                $0.version == value.version && $0.contentType == value.contentType ? $0 : nil
-            }
-        }
-        guard !value.isTombstone, !value.isWitness else { return true }
-        if mayLackRoom(for: value.size) {
-            // A new holder receives values in bulk, and must compress them instead of evicting.
-            makeRoom(toWrite: value.size, isTransfer: !isPopular(value.key, hash)) {
-                witness(in: $0)?.footprint
-            }
-        }
-        guard let stored = witness(in: self),
-            let slot = index.slot(of: value.key, hash, segments.bases)
-        else { return true }
-        var source = RecordWriter.Source(value)
-        source.stored = value.start
-        guard let address = allocate(for: source, replacing: stored, .ordinary) else {
-            return false
-        }
-        RecordWriter.write(source, at: segments.bases.pointer(address))
-        if isInMainQueue(slot) { slot.markAsRead() }
-        exchangeForm(of: stored, in: slot, for: address)
-        compactor.compactInProportion(to: source.size, in: &self)
-        return true
-    }
 }
 
 /// Expiry.
@@ -1227,9 +1176,8 @@ extension RecordStore {
 /// Each dictionary has a file, which is written before any record that uses it. Uncompressed
 /// records stay in the log until a checkpoint has synced the dictionary's file.
 extension RecordStore {
-    /// Returns a record of this store with a readable value, or nil if it is corrupt. A witness is
-    /// returned as it is. The result is valid until the next mutation, and the next call of this
-    /// method or of `load`.
+    /// Returns a record of this store with a readable value, or nil if it is corrupt. The result is
+    /// valid until the next mutation, and the next call of this method or of `load`.
     @inline(__always)
     package func original(of record: RecordView) -> RecordView? {
         guard record.isFullRecordValid else { return nil }
@@ -1401,6 +1349,15 @@ extension RecordStore {
         return outcome
     }
 
+    /// Removes the older versions of keys whose newest record in the log lacks its value, once all
+    /// segments are adopted. Such a key is then absent here, and never stale.
+    package mutating func removeVersions(before valueless: [(key: GrepvineKey, GrepvineVersion)]) {
+        for (key, version) in valueless {
+            guard let stored = find(key)?.version, stored < version else { continue }
+            key.bytes.withUnsafeBytes { _ = remove($0, hash(of: key), ifVersion: stored) }
+        }
+    }
+
     /// Overwrites a corrupt range with one padding record, so that a sequential scan reaches the
     /// next valid record.
     private func padCorruptRange(_ range: Range<Int>, of persisted: PersistedSegment) -> Bool {
@@ -1446,8 +1403,7 @@ extension RecordStore {
         found.removeAll(keepingCapacity: true)
     }
 
-    /// Points the key index at a record. Returns false if the key already has a newer version, or
-    /// the same one, unless that is a witness.
+    /// Points the key index at a record. Returns false if the key already has this or a newer version.
     private mutating func index(
         _ record: RecordView, _ hash: KeyHash, at address: RecordAddress
     ) -> Bool {
@@ -1458,13 +1414,8 @@ extension RecordStore {
             return true
         }
         let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
-        if stored.version < record.version {
-            addToCounters(RecordWriter.Source(record), replacing: stored)
-        } else {
-            guard stored.version == record.version, stored.isWitness else { return false }
-            removeFromCounters(stored, Int(stored.partition.number))
-            counters.add(RecordWriter.Source(record))
-        }
+        guard stored.version < record.version else { return false }
+        addToCounters(RecordWriter.Source(record), replacing: stored)
         let indexed = diskTier.addressToIndex(of: record, at: address, in: &self)
         replace(slot, stored, by: indexed)
         return true

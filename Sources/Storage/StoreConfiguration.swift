@@ -27,8 +27,6 @@ package struct StoreConfiguration: Sendable {
     /// The new bytes that an open segment must have before they are compressed. Fewer would be too
     /// few to train a dictionary on.
     package var minCompressionBytes = 64 << 10
-    /// The length in bytes from which a value may be replaced by a witness.
-    package var minWitnessLength = 256
     /// The number of evicted keys recorded per partition; nil to derive it from the memory limit.
     package var evictionHistorySize: Int?
     /// The seed of the key hash, which prevents clients from crafting keys that collide in one

@@ -36,9 +36,6 @@ package struct StoreStatistics: Hashable, Sendable {
     /// The bytes of live records spilled to disk. Only a small stub of each stays in memory.
     package var coldBytes: Int
     package var compression: CompressionStatistics
-    /// The number of live keys that are witnesses, and the bytes of the values that they stand for.
-    package var witnesses = 0
-    package var witnessedBytes = 0
 
     /// The bytes of live records in memory and on disk, as stored and without compression.
     package var storedBytes: Int { liveBytes + coldBytes }

@@ -22,7 +22,7 @@ struct FencedReadTests {
             return entry
         }
         switch exchange.request {
-        case .trackedGet(let key, let version, _):
+        case .trackedGet(let key, let version):
             return .reply(.tracked(entry(key, isNew: version == newVersion)))
         case .get(let key, let level, let version, _):
             let isNew = level == .quorum || level == .all || version == newVersion
@@ -56,23 +56,13 @@ struct FencedReadTests {
         }
     }
 
-    @Test("a read on whose strength the client writes waits for the value's holder (E6)")
+    @Test("a read asks only for the header if that is all that the call needs")
     func readModes() async throws {
         try await withStaleClient(.clusterLevel) { client, node in
-            let cache = client.strings
-            _ = try? await cache.update("updated") { _ in nil }
-            _ = try await cache.timeToLive(of: "described")
-            _ = try await client.withLease("lease", ttl: .seconds(600)) { _ in
-                _ = try await cache.get("leased")
-                return try await cache.getOrCompute("computed") { "value" }
-            }
+            _ = try await client.strings.timeToLive(of: "described")
             var modes: [GrepvineKey: ReadMode] = [:]
             for case .get(let key, _, _, let mode) in node.dataRequests { modes[key] = mode }
-            #expect(
-                modes == [
-                    "price": .value, "updated": .requiredValue, "described": .header,
-                    "leased": .requiredValue, "computed": .value,
-                ])
+            #expect(modes == ["price": .value, "described": .header])
         }
     }
 

@@ -37,9 +37,6 @@ struct LazyCoordinatorTests {
             value(.zero, of: key), .absent(isRecovering: true), .absent(stablePoint: new.clock),
             .evicted(upTo: new.clock), ReplicaReadReply(version: new, state: .tombstone),
             ReplicaReadReply(version: new, state: .expired),
-            ReplicaReadReply(
-                version: new, state: .witness,
-                record: Record(key: Self.key, version: new, witness: Witness(length: 300))),
         ]
     }
 

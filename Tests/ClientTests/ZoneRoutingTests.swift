@@ -40,20 +40,6 @@ struct ZoneRoutingTests {
         }
     }
 
-    @Test(
-        "after a witness in the client's zone, reads take the value from the first owner",
-        arguments: [GrepvineConsistency.one, .quorum])
-    func witness(level: GrepvineConsistency) async throws {
-        try await withZones(client: "c") { client, cluster in
-            cluster.nodes[0].onOwnerFrame(FanOutTests.owner(10, "direct"))
-            for node in cluster.nodes[1...] { node.onOwnerFrame(FanOutTests.witness()) }
-            let keyspace = client.stringsByKey.with(consistency: level)
-            let first = try await keyspace.get(FanOutTests.key)
-            let second = try await keyspace.get(FanOutTests.key)
-            #expect(first == cluster.nodes[2].name && second == "direct")
-        }
-    }
-
     @Test("an increment and a delete are one request each, to the owner in the client's zone")
     func atomicCommands() async throws {
         try await withZones(client: "c") { client, cluster in

@@ -8,10 +8,8 @@ extension ClusterTests {
     @Suite("Eviction in a cluster loaded with three times its memory", .long)
     struct Eviction {
         private static let limit = 16 << 20
-        /// The test compares the values of the replicas, so each must keep all of them.
         private static let arguments = [
             "--max-memory", "16m", "--eviction", "s3fifo", "--value-compression", "off",
-            "--witnesses", "off",
         ]
         private static let hot = 0..<50
 

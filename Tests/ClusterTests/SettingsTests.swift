@@ -51,7 +51,7 @@ extension ClusterTests {
                 ("gossip.key", "hidden", .environment), ("gossip.key_file", data + ".keys", .file),
                 ("data", data, .environment), ("recover", "true", .environment),
                 ("fsync", "always", .file), ("max.memory", "64m", .flag),
-                ("eviction", "s3fifo", .environment), ("witnesses", "off", .file),
+                ("eviction", "s3fifo", .environment),
                 ("max.value_size", "2k", .environment), ("max.connections", "6", .file),
                 ("ingest.max_body", "3m", .flag), ("ingest.max_idempotent", "2m", .file),
                 ("ingest.key_window", "5m", .environment), ("ingest.rate", "7", .flag),

@@ -22,19 +22,6 @@ struct SafeguardTests {
     }
 
     @Test(
-        "restored values displace what exceeds the eviction threshold after compression",
-        arguments: [(0, 0), (100, 0), (1000, 400)])
-    func displaced(witnessedBytes: Int, expected: Int) {
-        var node = NodeHealth()
-        node.memory = 900
-        node.evictionStart = 1000
-        node.witnessedBytes = witnessedBytes
-        node.storedBytes = 800
-        node.originalBytes = 1600
-        #expect(EvictionForecast.displacedBytes(on: node) == expected)
-    }
-
-    @Test(
         "an empty pattern in a list is refused before anything is counted",
         arguments: [
             ["-e", "a", "-e", ""], ["-Fx", "-e", "", "-e", "a"], ["-f", "list"], ["a|"],

@@ -28,7 +28,7 @@ struct ServeTests {
             "--gossip-encryption", "prefer", "--gossip-key", Self.key, "--gossip-key-file", "keys",
             "--data", "/d", "--fsync", "always", "--max-memory", "2g", "--max-value-size", "1k",
             "--eviction", "s3fifo", "--repair-interval", "2s", "--repair-bandwidth", "1m",
-            "--repair-scrub", "12h", "--witnesses", "off",
+            "--repair-scrub", "12h",
             "--hints-memory", "3m", "--hints-memory-per-node", "2m", "--hints-age", "7h",
             "--repair-purge", "1m", "--auto-join", "off", "--auto-remove-after", "10m",
             "--auto-remove-quorum", "any", "--leave-timeout", "9s",
@@ -112,7 +112,7 @@ struct ServeTests {
         #expect(node.writeConsistency == .all)
         #expect(node.limits.maxMemory == 2 << 30)
         #expect(node.limits.maxClientMemory == 96 << 20)
-        #expect(node.limits.eviction == .s3fifo && !node.limits.usesWitnesses)
+        #expect(node.limits.eviction == .s3fifo)
         #expect(node.limits.maxValueSize == 1024)
         #expect((node.ingest.maxBodySize, node.ingest.maxIdempotentSize) == (3 << 20, 2 << 20))
         #expect(node.limits.valueCompression == .always)

@@ -97,49 +97,6 @@ struct StatusTests {
         #expect(health.json.contains(#""hit_ratio":0.8,"evicted_miss_ratio":0.25,"#))
     }
 
-    @Test("a value with one copy counts once for its two witnesses, and is no problem")
-    func singleCopies() {
-        let all = (1...3).map { Self.seen($0) }
-        #expect(!Self.health(all).text().contains("one copy"))
-        let health = Self.health(all) {
-            $0.health?.witnesses = 1000
-            $0.health?.witnessedBytes = 2 << 20
-        }
-        #expect(health.isHealthy && health.warnings.isEmpty)
-        #expect(health.text().contains("\none copy: 3.0 MiB in 1,500 values;"))
-        #expect(health.json.contains(#""single_copy_keys":1500,"single_copy_bytes":3145728"#))
-    }
-
-    @Test(
-        "the check before a stop estimates the single copies of the named members",
-        arguments: [(["n3"], 1), (["n2", "n3"], 2)], [MemberStatus.Liveness.alive, .dead])
-    func singleCopiesOfMembers(
-        stopped: (names: [String], thirds: Int), third: MemberStatus.Liveness
-    ) throws {
-        let seen = [Self.seen(1), Self.seen(2), Self.seen(3, third)]
-        let health = Self.health(seen) {
-            $0.health?.witnesses = 1000
-            $0.health?.witnessedBytes = 1_000_000
-        }
-        var check = StopCheck(names: stopped.names, reasons: [])
-        check.estimateSingleCopies(from: health.nodes, in: Self.memberList(seen).topology)
-        let estimate = try #require(check.singleCopies)
-        #expect(abs(estimate.keys - 500 * stopped.thirds) < 50)
-        #expect(estimate.bytes / 1000 == estimate.keys)
-        let list = stopped.names.joined(separator: ", ")
-        #expect(check.text.hasPrefix("safe to stop \(list)\n  a crash of \(list) would lose"))
-        #expect(check.json.contains(#""single_copy_keys":\#(estimate.keys),"#))
-    }
-
-    @Test("the check before a stop prints only its verdict if all values have all copies")
-    func noSingleCopies() {
-        let seen = (1...3).map { Self.seen($0) }
-        var check = StopCheck(names: ["n3"], reasons: [])
-        check.estimateSingleCopies(
-            from: Self.health(seen).nodes, in: Self.memberList(seen).topology)
-        #expect(check.text == "safe to stop n3\n")
-    }
-
     @Test("the table of memory has all totals, and the parts that are in use")
     func memory() {
         let health = Self.health((1...3).map { Self.seen($0) }) {

@@ -171,7 +171,7 @@ struct CoordinatorPropertyTests {
         let found: Int
         switch end {
         case .failed: return
-        case .value(let record), .witness(let record): found = Int(record.version.clock.rawValue)
+        case .value(let record): found = Int(record.version.clock.rawValue)
         case .tombstone(let version), .expired(let version), .evicted(let version):
             found = Int(version.clock.rawValue)
         case .absent: found = 0

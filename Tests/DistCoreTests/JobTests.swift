@@ -129,32 +129,6 @@ struct JobTests {
         #expect(job.state == .failed && job.errors == [error])
     }
 
-    @Test("a job that waits for a holder names it, and fails after a minute")
-    func absentHolder() throws {
-        var job = Self.job(size: 10)
-        let error = JobError(absentHolders: ["n3"])
-        let waiting = JobProgress(counts: JobCounts(), errors: [error])
-        for second in 0..<Int64(120) where !job.isFinished {
-            let now = Self.at(second)
-            guard let lease = job.claim(by: "a", token: UInt64(second), now: now) else { continue }
-            _ = job.record(waiting, .release, under: lease, now: now)
-        }
-        #expect(job.state == .failed && job.updatedAt == Self.at(61))
-        #expect(job.absentHolders?.message.hasPrefix("n3 is not responding") == true)
-    }
-
-    @Test("a job no longer names a holder after a report that does not")
-    func returnedHolder() throws {
-        var job = Self.job(size: 10)
-        let lease = try Self.claim(&job, "a", 1, at: 0)
-        let waiting = JobProgress(counts: JobCounts(), errors: [JobError(absentHolders: ["n3"])])
-        _ = job.record(waiting, .checkpoint, under: lease, now: Self.at(1))
-        #expect(job.absentHolders != nil)
-        let working = JobProgress(counts: JobCounts(), errors: [])
-        _ = job.record(working, .checkpoint, under: lease, now: Self.at(2))
-        #expect(job.errors == [])
-    }
-
     @Test("the index bounds unfinished jobs for each user and for the cluster")
     func admission() {
         var index = JobIndex()

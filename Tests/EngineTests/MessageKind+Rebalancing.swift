@@ -18,7 +18,6 @@ extension MessageKind {
         var report = RebalanceReport()
         report.flags = [.isReceiving, .isVoter]
         report.epoch = 9
-        report.settingsVersion = 2
         report.dataBytes = 5
         report.capacityBytes = 1 << 40
         report.receivedBytes = 7
@@ -27,7 +26,6 @@ extension MessageKind {
         report.evictableBytes = 2
         report.copied.insert(Partition(number: 0))
         report.caughtUp.insert(Partition(number: 1023))
-        report.witnessed.insert(Partition(number: 64))
         return report
     }()
 
@@ -38,7 +36,6 @@ extension MessageKind {
             partition: Partition(number: 7), cursor: 1, digest: .empty, horizon: .none)
         message.purpose = purpose
         message.fingerprints = fingerprints
-        message.takesWitnesses = purpose == .copy
         return message.encoded()
     }
 

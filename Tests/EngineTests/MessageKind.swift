@@ -38,7 +38,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     static let all: [MessageKind] = [
         [write, writeReply, read, readReply, missed], sync, repair, tombstoneGC, grep, keys,
-        outcomeRecovery, rebalancing, journal, reports, witnesses,
+        outcomeRecovery, rebalancing, journal, reports,
     ].flatMap { $0 }
 
     /// Fields of the same type differ here, so that a layout in the wrong order fails a round trip.
@@ -49,7 +49,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         let report = MemberReport(
             settings: MemberSettings(eviction: .s3fifo, maxMemory: 9, maxValueSize: 7, replicas: 3),
             isInSync: true, knowsNonEvictingMember: false, marker: marker, flagValues: ["a": "b"],
-            isDiskFull: true, hasSpilledValues: true, heldPartitions: partitions)
+            isDiskFull: true, hasSpilledValues: true)
         var key = VersionedKey(key: "k", state: KeyState(version: version, exists: true))
         key.waitingSince = time
         let position = PublicationPosition(stream: 1, messages: 2, keyEventLosses: 3)
@@ -72,20 +72,6 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             kind(SpaceQueryMessage(need: 1)),
         ]
     }()
-
-    private static let witnesses: [MessageKind] = [
-        kind(ValueRequestMessage(keys: ["k", record.key])),
-        kind(HolderProbeReplyMessage(partitions: PartitionSet(Array(Partition.all.prefix(3))))),
-        MessageKind(
-            name: "valueReply",
-            samples: [
-                ValueReplyMessage(keyCount: 1).encoded(),
-                ValueReplyMessage(keyCount: 2).encoded(with: record.encoded()),
-            ]
-        ) { bytes in
-            ValueReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
-        },
-    ]
 
     private static let write = MessageKind(
         name: "write",
@@ -159,10 +145,6 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         samples: [
             nil, .absent(), .absent(stablePoint: version.clock, isRecovering: true),
             ReplicaReadReply(version: version, state: .tombstone),
-            ReplicaReadReply(
-                version: version, state: .witness,
-                record: Record(
-                    key: "a key", version: version, witness: Witness(length: 300, fingerprint: 7))),
             .evicted(upTo: HybridTimestamp(rawValue: 5)),
             ReplicaReadReply(record, at: GrepvineTime(milliseconds: 1)),
             ReplicaReadReply(record, at: GrepvineTime(milliseconds: 10), isRecovering: true),

@@ -116,7 +116,7 @@ extension Simulator {
         if !plan.formsUnderFaults {
             wait(until: "all nodes to join", atMost: 30) { $0.quiescenceBlocker() == nil }
             if plan.hasRecords { records.write() }
-            if plan.hasWitnesses { fillCache() }
+            if plan.isFullCache { fillCache() }
             beginFaults()
         }
         beginClients()
@@ -155,8 +155,7 @@ extension Simulator {
         {
             checkPopularKey(readAt: random.oneIn(2) ? .one : .quorum, through: machine)
         }
-        if plan.stallsHolder, violations.isEmpty { checkStall() }
-        if plan.stopsHolder, violations.isEmpty { checkPlannedStop() }
+        if let failure = plan.finalFailure, violations.isEmpty { checkFullCache(through: failure) }
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
         for machine in machines { checkCompression(on: machine) }
@@ -167,7 +166,7 @@ extension Simulator {
         if plan.topologyScript != nil { count("run with topology changes") }
         if plan.isFaultless { count("run without faults") }
         if plan.splitsCache { count("run with a split cache") }
-        if plan.hasWitnesses { count("run with witnesses") }
+        if plan.isFullCache { count("run with a full cache") }
         if plan.replicas == 5 { count("run with five replicas") }
         if plan.hasRedisClients { count("run with Redis clients") }
         if plan.flushesDatabases { count("run with FLUSHDB") }

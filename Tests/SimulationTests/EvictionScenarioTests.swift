@@ -50,10 +50,10 @@ struct EvictionScenarioTests {
         arguments: [GrepvineConsistency.one, .quorum], [false, true])
     func popularKey(level: GrepvineConsistency, hasBug: Bool) throws {
         let simulator = try Self.scenario(bug: hasBug ? .unreportedReads : nil).simulator
-        // The holder is the first to evict, so it must not be the one that counts the reads.
+        // The first owner is the first to evict, so it must not be the one that counts the reads.
         let topology = simulator.machines[0].process?.node.topology
-        let holder = try #require(topology).holder(of: Partition(of: "{popular}"))
-        let reader = simulator.machines[simulator.machines[0].id == holder ? 1 : 0]
+        let first = try #require(topology).owners(of: Partition(of: "{popular}"))[0]
+        let reader = simulator.machines[simulator.machines[0].id == first ? 1 : 0]
         simulator.checkPopularKey(readAt: level, through: reader)
         #expect(simulator.violations.contains { $0.hasSuffix("(E2)") } == hasBug)
         #expect(simulator.coverage["popular key that outlasted others"] == (hasBug ? nil : 1))

@@ -59,32 +59,31 @@ struct PersistenceTests {
         log.write(&store)
     }
 
-    @Test("a value that has replaced its witness survives a restart without a checkpoint (E3)")
-    func restoredValue() {
+    @Test(
+        "a record of 0.2.0 that lacks its value is no damage, and hides only older versions",
+        arguments: [(1, false), (2, true), (3, true)])
+    func valuelessRecord(clock: Int, isKept: Bool) throws {
         let log = InMemorySegmentLog()
         var store = Self.store(log)
-        let record = Record(
-            key: "k", version: GrepvineVersion(clock: HybridTimestamp(rawValue: 1), origin: 2),
-            value: Array(repeating: 7, count: 600))
-        let hash = store.hash(of: record.key)
-        record.encoded().withUnsafeBytes { bytes in
-            let value = RecordView(start: bytes.baseAddress!)
-            var witness: [UInt8] = []
-            _ = store.appendWitness(of: value, to: &witness)
-            let outcome = witness.withUnsafeBytes {
-                store.merge(RecordView(start: $0.baseAddress!), hash: hash, isCopy: true)
-            }
-            let isRestored = store.restore(value, hash: hash)
-            #expect(outcome == .accepted && isRestored)
-        }
+        _ = Self.put(0, clock, "value", in: &store)
         log.write(&store)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 2), origin: 2)
+        var bytes = Record(key: "key 0", version: version, value: Array(repeating: 7, count: 12))
+            .encoded()
+        bytes[RecordLayout.flags + 1] |= UInt8(RecordLayout.lacksValue >> 8)
+        let old = try #require(log.segments().last)
+        bytes.withUnsafeMutableBytes { bytes in
+            let start = bytes.baseAddress!
+            let checksum = RecordWriter.checksum(start, RecordView(start: start).valueStart + 12)
+            bytes.storeBytes(of: checksum.littleEndian, as: UInt32.self)
+            (old.segment.base + old.tail).copyMemory(from: start, byteCount: bytes.count)
+        }
         var next = Self.store(InMemorySegmentLog())
-        _ = Self.adopt(log, into: &next)
-        let statistics = next.statistics
-        #expect(statistics.witnesses == 0 && statistics.liveKeys == 1)
-        let found = next.find(record.key).flatMap { $0.isWitness ? nil : $0.record }
-        #expect(found == record)
-        #expect(next.digest(of: hash.partition) == store.digest(of: hash.partition))
+        let result = next.adopt(
+            PersistedSegment(serial: old.serial, segment: old.segment), dead: DeadRecordBitmap())
+        next.removeVersions(before: result.valueless)
+        #expect(result.corrupt.isEmpty && result.tornBytes == 0 && result.valueless.count == 1)
+        #expect(next.find("key 0").map { Array($0.value) } == (isKept ? Array("value".utf8) : nil))
     }
 
     @Test("a restored store has the newest record of each key and the same counts and digests")

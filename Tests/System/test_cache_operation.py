@@ -59,8 +59,7 @@ def test_config_set_does_not_delete_spilled_values(new_cluster):
 
 
 def test_status_tells_evicted_keys_from_unknown_ones(new_cluster):
-    # With witnesses, all keys would fit.
-    cluster = new_cluster("--max-memory", "16m", "--eviction", "s3fifo", "--witnesses", "off")
+    cluster = new_cluster("--max-memory", "16m", "--eviction", "s3fifo")
     nodes = cluster.start(4)
     count = 3000
     assert fill(nodes[0], count) is None

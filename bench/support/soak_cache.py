@@ -30,7 +30,7 @@ REQUIRED = (
     "swift grep correct", "complete field greps", "erased documents", "attachment correct",
     "attachment evicted")
 MEMORY = "node %", "swift MB"
-Sample = collections.namedtuple("Sample", "time members node swift fill compressed witnessed")
+Sample = collections.namedtuple("Sample", "time members node swift fill compressed")
 
 
 def memory_limit(node):
@@ -66,7 +66,7 @@ class CacheRun(Run):
             max(100 * node.resident_bytes() / memory_limit(node) for node in self.cluster.serving),
             self.swift.child.resident_bytes() / 1e6,
             metrics["memory_used_bytes"] / metrics["memory_capacity_bytes"],
-            metrics["compressed_values"], metrics["witnessed_bytes"] / 1e6)
+            metrics["compressed_values"])
 
     def fill(self):
         pass
@@ -180,7 +180,6 @@ class CacheRun(Run):
             rows.append(row | {
                 "full %": round(100 * samples[-1].fill),
                 "compressed": int(statistics.median(each.compressed for each in samples)),
-                "witnessed MB": round(statistics.median(each.witnessed for each in samples)),
                 "node %": round(max(each.node for each in samples), 1),
                 "swift MB": round(max(each.swift for each in samples), 1)})
         print_table(
@@ -208,7 +207,6 @@ class CacheRun(Run):
             row["full %"] for row, (event, *_) in zip(rows, self.rounds)
             if event not in ("fill", "grow", "enlarge")), 85)
         goals.at_least("fewest compressed values", min(row["compressed"] for row in rows[1:]), 1)
-        goals.at_least("fewest witnessed MB", min(row["witnessed MB"] for row in rows[1:]), 1)
         for name in MEMORY:
             expect_level(goals, name, [row[name] for row in rows])
         self.plot(self.options.plot)

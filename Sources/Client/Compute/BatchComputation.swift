@@ -61,7 +61,7 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         defer { keepCallerIsolation() }
         var failed: Set<GrepvineKey> = []
         let level = rules.tags.isEmpty ? nil : client.tagLevel(for: keys)
-        let entries = try await operations.reading(.value).entries(
+        let entries = try await operations.entries(
             of: keys + rules.tags.keys, defaultLevel: level
         ) {
             try tolerate($1)

@@ -195,7 +195,7 @@ struct Computation<Value: Sendable>: Sendable {
     /// Returns the key's version, and its value unless that is unreadable or invalidated.
     private func read() async throws -> (outcome: Outcome?, version: GrepvineVersion?) {
         let sentAt = SystemClock.instant()
-        let operations = KeyOperations(client, consistency: .quorum, readMode: .value)
+        let operations = KeyOperations(client, consistency: .quorum)
         async let stamp = rules.tags.currentStamp(client)
         guard let entry = try await operations.entry(of: key, atLeast: lookup.options.atLeast)
         else {

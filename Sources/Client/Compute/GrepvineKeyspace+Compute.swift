@@ -50,8 +50,7 @@ extension GrepvineKeyspace {
         of key: GrepvineKey, isOptional: Bool,
         _ compute: @escaping @Sendable @concurrent () async throws -> Value?
     ) async throws -> Value? {
-        var options = operations.readOptions(for: key)
-        options.mode = .value
+        let options = operations.readOptions(for: key)
         let read = TaggedRead(key, rules.tags, options, client)
         let cached = try read.cachedEntry(in: client)
         if let value = hit(cached ?? nil, at: key) { return value }

@@ -83,8 +83,6 @@ final class ClientEventLoop: @unchecked Sendable {
     /// Selects the owners that reads contact first. It changes only when the output is flushed, so
     /// the reads of one loop iteration share frames and complete together.
     @safe var readRotation = 0
-    /// Until this time, reads ask a key's first owner for the value, as others may be witnesses.
-    @safe var holderReadsEndAt = Instant.start
     /// The earliest time at which a read may need hedging (rule R3).
     @safe var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
@@ -289,7 +287,7 @@ extension ClientEventLoop {
     /// cannot track it, or if another read is about to store its key.
     @inline(__always)
     func wireRequest(of call: PendingCall, on link: NodeLink) -> Request {
-        guard let nearCache, case .trackedGet(let key, let atLeast, _) = call.request else {
+        guard let nearCache, case .trackedGet(let key, let atLeast) = call.request else {
             return call.request
         }
         guard link.tracking?.reads.count ?? 0 < LinkTracking.maxReads,
@@ -300,7 +298,7 @@ extension ClientEventLoop {
 
     /// Records that a call which missed the near cache was sent as `request`, with this ID.
     func recordCacheMiss(of call: PendingCall, sentAs request: Request, _ id: UInt64) {
-        guard let nearCache, case .trackedGet(let key, let atLeast, _) = request,
+        guard let nearCache, case .trackedGet(let key, let atLeast) = request,
             case .sent(let link, _, _) = call.stage
         else { return }
         if link.tracking == nil { link.tracking = LinkTracking() }

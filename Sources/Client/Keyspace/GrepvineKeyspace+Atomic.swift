@@ -64,8 +64,7 @@ extension GrepvineKeyspace {
     ///     value, or nil to delete the key. New bytes keep the content type of the old ones.
     /// - Returns: The new value, or nil if the key was deleted.
     /// - Throws: The error thrown by `transform`, `conflict` if every attempt lost to a concurrent
-    ///   write, `wrongType` if the key holds a collection, or `unavailable` if the only copy of the
-    ///   value is on a node that cannot be reached.
+    ///   write, or `wrongType` if the key holds a collection.
     @discardableResult
     public func update(
         _ id: ID, expiration: GrepvineExpiration = .keep,
@@ -76,7 +75,7 @@ extension GrepvineKeyspace {
                 .badRequest, "maxAttempts is \(maxAttempts), the minimum is 1; nothing was sent")
         }
         let key = key(for: id)
-        let reader = with(consistency: .quorum).operations.reading(.requiredValue)
+        let reader = with(consistency: .quorum).operations
         return try await client.observe(.update) {
             for attempt in 0..<maxAttempts {
                 if attempt > 0 { try await client.backOff(attempt) }

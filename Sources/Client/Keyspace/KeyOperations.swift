@@ -9,7 +9,6 @@ package struct KeyOperations: Sendable {
         /// Nil for the near cache if it covers the key, and otherwise for the default level.
         var level: GrepvineConsistency?
         var atLeast: GrepvineVersion?
-        var mode = ReadMode.value
     }
 
     /// The closures whose reads outlive them, so that they must not be older than their start (rule C7).
@@ -18,8 +17,7 @@ package struct KeyOperations: Sendable {
 
         /// The closure of `getOrCompute`, whose result is stored as current.
         static let computation = Fences(rawValue: 1)
-        /// The closure of `withLease`. It may write on the strength of a read, so a value whose
-        /// holder cannot be reached is not a miss.
+        /// The closure of `withLease`, which may write on the strength of a read.
         static let lease = Fences(rawValue: 2)
     }
 
@@ -34,30 +32,16 @@ package struct KeyOperations: Sendable {
     var consistency: GrepvineConsistency?
     var timeout: Duration?
     var session: GrepvineSession?
-    /// The mode of all reads; nil to let the task's fence decide.
-    var readMode: ReadMode?
 
-    package init(
-        _ client: GrepvineClient, consistency: GrepvineConsistency? = nil, readMode: ReadMode? = nil
-    ) {
+    package init(_ client: GrepvineClient, consistency: GrepvineConsistency? = nil) {
         self.client = client
         self.consistency = consistency
-        self.readMode = readMode
-    }
-
-    /// Returns these options with another mode for reads.
-    func reading(_ mode: ReadMode) -> KeyOperations {
-        var copy = self
-        copy.readMode = mode
-        return copy
     }
 
     /// Combines the level, the session and the task's fence.
     func readOptions(for key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> ReadOptions {
         var options = ReadOptions(level: consistency, atLeast: atLeast)
-        let fences = Self.fences
-        options.mode = readMode ?? (fences.contains(.lease) ? .requiredValue : .value)
-        if consistency == nil, !fences.isEmpty {
+        if consistency == nil, Self.isFenced {
             options.level = client.configuration.readConsistency == .all ? .all : .quorum
         }
         switch session?.minVersion(of: key) {
@@ -128,7 +112,7 @@ package struct KeyOperations: Sendable {
         }
         return .entry(
             of: key, options.level ?? client.configuration.readConsistency,
-            atLeast: options.atLeast, mode: options.mode
+            atLeast: options.atLeast
         )
     }
 

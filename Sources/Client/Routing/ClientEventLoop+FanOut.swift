@@ -10,8 +10,6 @@ extension ClientEventLoop {
     private static let clientTimestampPause = Duration.seconds(1)
     /// A larger write is sent once, to a node: a copy for each owner could outlast `ownerTimeout`.
     private static let maxFanOutWriteSize = 256 << 10
-    /// How long reads ask a key's first owner for the value after one has met a witness.
-    private static let holderReadPeriod = Duration.seconds(10)
 
     /// Sends the call directly to its key's replicas if possible, and returns whether it did. This
     /// is tried once per call.
@@ -94,8 +92,7 @@ extension ClientEventLoop {
     )
         -> OwnerContactOrder?
     {
-        let asksHolder = now < holderReadsEndAt
-        let links = asksHolder ? group.preferred.links : group.nearest.links
+        let links = group.nearest.links
         var keepsAllInMemory = true
         let isHealthy = links.allSatisfy {
             keepsAllInMemory = keepsAllInMemory && $0.keepsAllInMemory
@@ -104,7 +101,7 @@ extension ClientEventLoop {
         if isHealthy {
             // A node that spills values to disk must see reads to know which keys are in use, so
             // reads then go to the key's first owner, in any zone.
-            guard keepsAllInMemory, !asksHolder else { return group.preferred }
+            guard keepsAllInMemory else { return group.preferred }
             return level == .one ? group.nearest : group.order(rotatedBy: readRotation)
         }
         connectIdle(group.preferred.links)
@@ -278,21 +275,7 @@ extension ClientEventLoop {
         if let began = fanOut.startedAt { link.tailLatency.record(now - began) }
         guard let reply = reply(fanOut.wantsValue(of: index)) else { return fallBack(fanOut) }
         observe(reply.version.clock.rawValue)
-        if reply.state == .witness, fanOut.wantsValue(of: index) {
-            return handleWitness(in: fanOut, at: index)
-        }
         if let step = fanOut.read?.receive(reply, at: index) { proceed(fanOut, step) }
-    }
-
-    /// Handles an owner that has only the witness of the value for which it was asked. Unless
-    /// another owner may yet send the value, a node takes over, which knows whether the holder is
-    /// silent and can wait for it.
-    private func handleWitness(in fanOut: FanOutRequest, at index: Int) {
-        holderReadsEndAt = now + Self.holderReadPeriod
-        guard fanOut.awaitsValue, let step = fanOut.read?.disconnect(at: index) else {
-            return fallBack(fanOut)
-        }
-        proceed(fanOut, step)
     }
 
     /// Returns whether a reply may count towards the quorum; otherwise reroutes the call to a

@@ -76,13 +76,6 @@ final class FanOutRequest {
 
     func wantsValue(of index: Int) -> Bool { valueMask >> index & 1 == 1 }
 
-    /// Whether an owner that is not avoided has yet to answer a request for the value.
-    var awaitsValue: Bool {
-        (0..<sentCount).contains {
-            isPending($0) && wantsValue(of: $0) && !links[$0].health.isAvoided
-        }
-    }
-
     /// Marks a request to the next owner as pending, and returns the link to send it on.
     func beginNextRequest(forValue: Bool = false) -> NodeLink {
         let link = links[sentCount]

@@ -67,7 +67,7 @@ struct LazyReadCoordinator {
         switch reply.state {
         case .absent: return reply.stablePoint.rawValue == 0
         case .value: return reply.version.clock.rawValue > 0 && reply.record?.key == askedKey(index)
-        case .expired, .tombstone, .evicted, .witness: return false
+        case .expired, .tombstone, .evicted: return false
         }
     }
 

@@ -38,7 +38,7 @@ package struct CollectionTextLayout {
         case .table(let table):
             parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
         case .stream(let stream): parts = Self.parts(stream)
-        case .witness: return nil
+        case .omitted: return nil
         }
     }
 

@@ -52,9 +52,7 @@ extension StoredValue {
         // Commands on these types check the elements that they add.
         guard contentType != .chunkedList, !contentType.isChunkedTable else { return }
         let limit = context.maxValueSize
-        guard sizeBound > limit, !isWitness, case let text = bytes, text.count > limit else {
-            return
-        }
+        guard sizeBound > limit, case let text = bytes, text.count > limit else { return }
         guard contentType.isCollection, context.allowsChunks else {
             throw .tooLarge("the value", text.count, limit: limit)
         }

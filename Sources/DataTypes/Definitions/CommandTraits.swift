@@ -43,8 +43,7 @@ package struct CommandTraits: OptionSet, Sendable {
     /// The blocking command waits only for its first key, and writes to the others.
     package static let waitsForFirstKey = Self(rawValue: 1 << 28)
 
-    /// The handler can run on the witness of a string: it looks at most at the type, expiry and
-    /// length of a value, or else it checks for a witness itself.
+    /// The command only reads, and looks at most at the type, expiry and length of a string.
     package static let headerOnly = Self(rawValue: 1 << 29)
     /// Eviction does not count the command as a read of its keys.
     package static let noTouch = Self(rawValue: 1 << 30)

@@ -4,7 +4,7 @@ package import GrepvineDistCore
 extension AtomicCommand {
     static let computeCommands: [CommandDefinition] = [
         .hidden(ComputeCommand.inspectName, write: false, computeHandler),
-        .hidden(ComputeCommand.fillName, traits: .headerOnly, computeHandler),
+        .hidden(ComputeCommand.fillName, computeHandler),
         .hidden(ComputeCommand.leaseName, computeHandler),
         .hidden(ComputeCommand.createTagName, computeHandler),
         .hidden(ComputeCommand.invalidateTagName, traits: .removes, computeHandler),
@@ -31,10 +31,6 @@ extension AtomicCommand {
             StoredValue(Array(text.utf8), .system, expiry: context.now + ttl)
         }
         switch command {
-        // The client has missed the value, and replaces it as after any other miss.
-        case .placeholder where value?.isWitness == true,
-            .sharedPlaceholder where value?.isWitness == true:
-            value = nil
         case .sharedPlaceholder where value == nil && context.version?.isSharedPlaceholder == true:
             return .null
         case .inspect, .placeholder, .sharedPlaceholder:

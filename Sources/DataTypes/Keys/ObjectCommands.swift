@@ -43,7 +43,7 @@ extension TransactionContext {
                 throw .error("ERR only MEMORY USAGE is supported; see INFO memory")
             }
             let key = try arguments.copy(2)
-            return try transaction.header(of: key).map {
+            return try transaction.stored(key).map {
                 .count($0.totalSize + key.count + Self.recordOverhead)
             } ?? .null
         },
@@ -62,7 +62,7 @@ extension StoredValue {
         case .chunkedHash, .chunkedSet: "hashtable"
         case .chunkedSortedSet: "skiplist"
         case .stream, .chunkedStream: "stream"
-        case _ where isWitness: "raw"
+        case _ where omittedLength != nil: "raw"
         default: Int64(decimal: bytes) != nil ? "int" : bytes.count <= 44 ? "embstr" : "raw"
         }
     }

@@ -15,11 +15,11 @@ extension AtomicCommand {
         },
         .writes(
             "restore", -4, "generic", "Creates a key from a value serialised by DUMP.",
-            traits: [.dangerous, .headerOnly], access: .write, restore),
+            traits: .dangerous, access: .write, restore),
         .writes(
             "restore-asking", -4, "generic",
             "Same as RESTORE. MIGRATE sends it from a server in cluster mode.",
-            traits: [.dangerous, .headerOnly],
+            traits: .dangerous,
             access: .write, restore),
     ]
 

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 /// How much of a string a command needs (docs/design/data-types.md).
 package enum StringAccess: Comparable, Sendable {
-    /// Only the type, the expiry and the length, which a witness has too.
+    /// Only the type, the expiry and the length.
     case header
     /// Bytes that the command can read where they are stored.
     case part
@@ -23,11 +23,6 @@ extension AtomicCommand {
         return parts.reduce(.header) { max($0, $1.stringAccess) }
     }
 
-    /// Whether a witness is enough for the reply, if only to say that the key has the wrong type.
-    package var isAnsweredByWitness: Bool {
-        stringAccess == .header || definition?.collection != nil
-    }
-
     /// Whether eviction counts the command as a read of its key.
     package var touchesKey: Bool {
         parts.contains { $0.definition?.traits.contains(.noTouch) != true }
@@ -36,7 +31,7 @@ extension AtomicCommand {
     /// Runs a command whose `stringAccess` is not `value` on a string, without a copy of it.
     ///
     /// - Parameters:
-    ///   - header: The witness of the string.
+    ///   - header: The string without its bytes.
     ///   - bytes: The string. It may be empty if the command needs only the header.
     ///   - maxSize: The size in bytes of the largest reply that the caller can use.
     /// - Returns: Nil if the reply is larger than `maxSize`.

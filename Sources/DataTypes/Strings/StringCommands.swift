@@ -37,12 +37,12 @@ extension AtomicCommand {
         .writes(
             "set", -3, "string",
             "Sets the string value of a key, optionally with a condition and an expiry.",
-            traits: [.keyspaceEvent, .clientRequest, .conditionalRequest, .headerOnly],
+            traits: [.keyspaceEvent, .clientRequest, .conditionalRequest],
             access: .write,
             reach: .readsWith(options: ["get", "ifeq"]), route: .set, set),
         .writes(
             "setnx", 3, "string", "Sets the string value of a key only if the key does not exist.",
-            traits: [.fast, .headerOnly], access: .write
+            traits: .fast, access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             guard value == nil else { return .flag(false) }
@@ -51,12 +51,12 @@ extension AtomicCommand {
         },
         .writes(
             "setex", 4, "string", "Sets the string value of a key with a time to live in seconds.",
-            traits: .headerOnly, access: .write, route: .setWithTTL(milliseconds: false),
+            access: .write, route: .setWithTTL(milliseconds: false),
             set(unit: "EX")),
         .writes(
             "psetex", 4, "string",
             "Sets the string value of a key with a time to live in milliseconds.",
-            traits: .headerOnly, access: .write,
+            access: .write,
             route: .setWithTTL(milliseconds: true), set(unit: "PX")),
         .writes(
             "getset", 3, "string", "Sets the string value of a key and returns the previous value.",
@@ -79,11 +79,11 @@ extension AtomicCommand {
         .writes(
             "del", -2, "generic", "Deletes keys. Each key is deleted independently.",
             perKey: true,
-            traits: [.removes, .deletesKey, .blind, .conditionalRequest, .headerOnly],
+            traits: [.removes, .deletesKey, .blind, .conditionalRequest],
             access: .write, route: .delete, delete),
         .writes(
             "unlink", -2, "generic", "An alias of DEL.", perKey: true,
-            traits: [.fast, .removes, .deletesKey, .blind, .headerOnly], access: .write,
+            traits: [.fast, .removes, .deletesKey, .blind], access: .write,
             route: .delete, delete),
         .writes(
             "delifeq", 3, "string", "Deletes a key only if it holds the given string.",
@@ -140,11 +140,9 @@ extension AtomicCommand {
             access: .write, work: .padToRange, setRange),
     ]
 
-    /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection, and
-    /// `needsHolder` for a witness.
+    /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection.
     static func stringValue(_ value: StoredValue?) throws(CommandFailure) -> StoredValue? {
         guard value?.contentType.isCollection != true else { throw .wrongType }
-        guard value?.isWitness != true else { throw .needsHolder }
         return value
     }
 

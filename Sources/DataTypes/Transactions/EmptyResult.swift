@@ -53,7 +53,7 @@ extension AtomicCommand {
     }
 
     static let blockingAttempt = CommandDefinition.hidden(
-        attemptName, traits: [.editsInPlace, .headerOnly]
+        attemptName, traits: .editsInPlace
     ) {
         (value, arguments, context) throws(CommandFailure) in
         guard arguments.count > 1 else { throw .wrongArity }
@@ -71,7 +71,7 @@ extension AtomicCommand {
     /// Runs the push that follows its name. It restores what has just been removed, so a full node
     /// accepts it.
     static let putBack = CommandDefinition.hidden(
-        putBackName, traits: [.removes, .editsInPlace, .headerOnly]
+        putBackName, traits: [.removes, .editsInPlace]
     ) {
         (value, arguments, context) throws(CommandFailure) in
         var transaction = TransactionContext(sharing: value, context)

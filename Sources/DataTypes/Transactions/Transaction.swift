@@ -33,11 +33,6 @@ package struct Transaction: Hashable, Sendable {
     package var tracking = Tracking.none
     /// The memory in bytes for which the transaction has waited. It waits at most once.
     package var reservedBytes = 0
-    /// Whether the client would act on a miss, as under WATCH, so that even a transaction that only
-    /// reads waits for the holder of a value (rule E6).
-    package var requiresValues = false
-    /// The end of the wait for a holder, once the transaction has begun to wait.
-    package var holderDeadline: Instant?
     /// Whether the reply also waits for the local quorum of each key that is written (rule R4).
     package var waitsForZone = false
     /// The connection's next transactions, which may commit together with this one. If there are

@@ -217,7 +217,7 @@ extension CommandDefinition {
         if options.type != nil { try transaction.prepare(names) }
         for key in names {
             if let type = options.type,
-                try transaction.header(of: key.bytes)?.contentType.redisName != type.redisName
+                try transaction.stored(key.bytes)?.contentType.redisName != type.redisName
             {
                 continue
             }
@@ -233,7 +233,7 @@ extension CommandDefinition {
             if keys.count > 1 { try transaction.prepare(keys.map { GrepvineKey($0) }) }
             var count = 0
             for key in keys
-            where try deletes ? transaction.delete(key) : transaction.header(of: key) != nil {
+            where try deletes ? transaction.delete(key) : transaction.stored(key) != nil {
                 count += 1
             }
             return .count(count)

@@ -55,11 +55,6 @@ package struct TransactionContext: Sendable {
     /// The keys with whose local copies the run has continued, so that it finds all keys that it
     /// needs. If there are any, its result is only provisional.
     package private(set) var assumedKeys: [GrepvineKey] = []
-    /// The keys that have only a witness here, and whose bytes a command has needed. They count as
-    /// missing from then on, so the run must not be committed (rule E6).
-    package private(set) var missedKeys: [GrepvineKey] = []
-    /// Whether a command that may write or publish has been called, whatever its result.
-    package private(set) var hasCalledWrite = false
     /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
@@ -228,18 +223,10 @@ package struct TransactionContext: Sendable {
         guard missing == nil else { throw .missingInput }
         let definition = try Self.definition(of: command)
         touchesKeys = !definition.traits.contains(.noTouch)
-        if definition.isWrite || definition.traits.contains(.publishes) { hasCalledWrite = true }
         guard let handler = definition.transactionHandler else {
             guard command.count > 1 else { throw .wrongArity }
             let arguments = CommandArguments(command.droppingKey())
-            let position = try position(of: command[1])
-            do {
-                return try apply(definition, arguments, to: position)
-            } catch {
-                guard error.code == .needsHolder else { throw error }
-                miss(at: position)
-                return try apply(definition, arguments, to: position)
-            }
+            return try apply(definition, arguments, to: position(of: command[1]))
         }
         let savepoint = beginSavepoint()
         var hasFailed = true
@@ -338,27 +325,13 @@ package struct TransactionContext: Sendable {
         accessed.position(of: key).map { entries[$0].value } ?? inputs[key] ?? nil
     }
 
-    /// Returns the value of a key as stored. A witness is a miss.
+    /// Returns the value of a key as stored.
     mutating func stored(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
         let position = try position(of: key[...])
-        if entries[position].value?.isWitness == true { miss(at: position) }
         return entries[position].value
     }
 
-    /// Returns the value of a key or its witness, for a command that needs no bytes of a string.
-    mutating func header(of key: [UInt8]) throws(CommandFailure) -> StoredValue? {
-        let position = try position(of: key[...])
-        return entries[position].value
-    }
-
-    private mutating func miss(at position: Int) {
-        missedKeys.append(entries[position].key)
-        entries[position].value = nil
-        noteToggle(of: entries[position].key)
-    }
-
-    /// Returns the value of a key or its witness, and keeps a collection's parsed form for later
-    /// commands.
+    /// Returns the value of a key, and keeps a collection's parsed form for later commands.
     mutating func parsed(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
         let position = try position(of: key[...])
         entries[position].value?.parse(context)

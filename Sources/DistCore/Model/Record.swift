@@ -118,8 +118,6 @@ package struct Record: Hashable, Sendable {
     package var expiry: GrepvineTime?
     package var kind: RecordKind
     package var contentType: GrepvineContentType
-    /// Whether `value` is an encoded `Witness`, and not the value itself.
-    package internal(set) var isWitness = false
     /// The value's bytes; empty for a tombstone.
     package var value: [UInt8]
     /// The number with which a client has stored a computed value, to compare it with the value's
@@ -179,8 +177,8 @@ package enum RecordLayout {
     package static let isCompressed: UInt16 = 1 << 13
     /// Flag: the value is preceded by an 8-byte stamp, which is not 0.
     package static let isStamped: UInt16 = 1 << 14
-    /// Flag, used only by nodes: another owner holds the value, and a `Witness` is in its place.
-    package static let isWitness: UInt16 = 1 << 15
+    /// Flag, found only in logs of 0.2.0: another node had the value, and 12 bytes are in its place.
+    package static let lacksValue: UInt16 = 1 << 15
 
     /// The encoded size of a record in bytes, including padding.
     package static func size(
@@ -257,7 +255,7 @@ extension Record {
         store(version.clock.rawValue, at: RecordLayout.clock)
         store(version.origin, at: RecordLayout.origin)
         store(UInt16(key.bytes.count), at: RecordLayout.keyLength)
-        store(isWitness ? flags | RecordLayout.isWitness : flags, at: RecordLayout.flags)
+        store(flags, at: RecordLayout.flags)
         store(contentType.rawValue, at: RecordLayout.contentType)
         copy(key.bytes, to: RecordLayout.headerSize)
         if let expiry { store(Self.encodedExpiry(expiry), at: keyEnd) }
@@ -275,24 +273,13 @@ extension Record {
     /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
     /// checksum is not verified, because the enclosing frame has its own.
     ///
-    /// - Parameters:
-    ///   - expected: A key whose storage the record shares if it has that key.
-    ///   - allowsWitness: Whether the record may be a witness.
-    package init?(
-        decoding bytes: RawSpan, expecting expected: GrepvineKey? = nil, allowsWitness: Bool = false
-    ) {
+    /// - Parameter expected: A key whose storage the record shares if it has that key.
+    package init?(decoding bytes: RawSpan, expecting expected: GrepvineKey? = nil) {
         guard bytes.byteCount > RecordLayout.headerSize else { return nil }
         let valueLength = Int(UInt32(littleEndian: bytes.loadUInt32(RecordLayout.valueLength)))
         let keyLength = bytes.loadUInt16(RecordLayout.keyLength)
-        var flags = UInt16(bytes.loadUInt16(RecordLayout.flags))
+        let flags = UInt16(bytes.loadUInt16(RecordLayout.flags))
         let contentType = GrepvineContentType(rawValue: bytes[RecordLayout.contentType])
-        let isWitness = flags & RecordLayout.isWitness != 0
-        if isWitness {
-            guard allowsWitness, valueLength == Witness.size, contentType.isString else {
-                return nil
-            }
-            flags &= ~RecordLayout.isWitness
-        }
         let expires = flags & RecordLayout.expires != 0
         let isStamped = flags & RecordLayout.isStamped != 0
         let keyEnd = RecordLayout.headerSize + keyLength
@@ -322,7 +309,6 @@ extension Record {
             expiry: expires ? GrepvineTime(milliseconds: expiry) : nil,
             contentType: contentType,
             value: [UInt8](copying: bytes.extracting(valueStart..<end)), stamp: stamp)
-        self.isWitness = isWitness
     }
 }
 

@@ -9,7 +9,7 @@ package enum NearCacheEffect: Hashable, Sendable {
     /// not listed here and is not a read counts as changing any key.
     package init?(_ request: Request) {
         switch request {
-        case .get(let key, _, _, _), .trackedGet(let key, _, _): self = .reads(key)
+        case .get(let key, _, _, _), .trackedGet(let key, _): self = .reads(key)
         case _ where request.isReadOnly: return nil
         case .set(let key, _, _, _, _, _), .delete(let key, _, _, _), .expire(let key, _, _),
             .atomic(let key, _):

@@ -256,17 +256,6 @@ extension Topology {
         (plan?.target ?? owners)[partition].map { members[Int($0)].id }
     }
 
-    /// The node that keeps the values of which a full cache has only one copy: the first owner.
-    /// During a plan it is the first target owner that has the partition or receives it next.
-    package func holder(of partition: Partition) -> NodeID {
-        let current = owners[partition]
-        let incoming = nextMove(of: partition)?.destination
-        let target = plan?.target[partition].first {
-            current.contains($0) || members[Int($0)].id == incoming
-        }
-        return members[Int(target ?? current[current.startIndex])].id
-    }
-
     /// The number of partitions that have yet to move to a member.
     package func incomingPartitions(of node: NodeID) -> Int {
         guard let target = plan?.target, let position = position(of: node) else { return 0 }

@@ -29,9 +29,6 @@ package struct ReadCoordinator: Sendable {
     /// The final result of the read.
     package enum Outcome: Hashable, Sendable {
         case value(Record)
-        /// The key has a value, but the read has only its witness: the reader has asked for no
-        /// more, or no owner with the value could be reached.
-        case witness(Record)
         case absent
         case tombstone(GrepvineVersion)
         case expired(GrepvineVersion)
@@ -43,16 +40,16 @@ package struct ReadCoordinator: Sendable {
         /// The version of the value, tombstone or expired value; nil for other outcomes.
         package var version: GrepvineVersion? {
             switch self {
-            case .value(let record), .witness(let record): record.version
+            case .value(let record): record.version
             case .tombstone(let version), .expired(let version): version
             case .absent, .evicted, .failed: nil
             }
         }
 
-        /// The live value or its witness; nil for other outcomes.
+        /// The live value; nil for other outcomes.
         package var liveRecord: Record? {
             switch self {
-            case .value(let record), .witness(let record): record
+            case .value(let record): record
             case .absent, .tombstone, .expired, .evicted, .failed: nil
             }
         }
@@ -170,7 +167,7 @@ package struct ReadCoordinator: Sendable {
         }
         if let known = replicas[index].reply {
             // Ignore a duplicate version-only reply while the value is outstanding.
-            if replicas[index].awaits == .value, !reply.answersValueRequest,
+            if replicas[index].awaits == .value, !reply.isComplete,
                 reply.version == known.version
             {
                 return
@@ -250,8 +247,7 @@ package struct ReadCoordinator: Sendable {
         case .tombstone: .tombstone(reply.version)
         case .expired: .expired(reply.version)
         case .evicted: .evicted(reply.version)
-        case .value, .witness:
-            reply.record.map { $0.isWitness ? .witness($0) : .value($0) } ?? .absent
+        case .value: reply.record.map { .value($0) } ?? .absent
         }
     }
 
@@ -294,12 +290,12 @@ package struct ReadCoordinator: Sendable {
 
     /// Requests the value from the most preferred replica that holds `version`.
     private mutating func fetch(_ version: GrepvineVersion) -> Step {
-        let sources = replicas.indices.filter {
-            replicas[$0].reply?.version == version && replicas[$0].reply?.state != .witness
-        }
+        let sources = replicas.indices.filter { replicas[$0].reply?.version == version }
         // The value is already on its way.
         if sources.contains(where: { replicas[$0].awaits == .value }) { return .wait }
-        guard let source = sources.first else { return findHolder(of: version) }
+        guard let source = sources.first else {
+            invariantFailure(rule: "R1", "no owner has reported \(version)")
+        }
         return .send([makeRequest(source, wantsValue: true)])
     }
 
@@ -410,34 +406,6 @@ package struct ReadCoordinator: Sendable {
             $0.countsTowardsQuorum && $0.reply?.isStoredRecord == false
         }
         return isGone ? resolve() : finish(.failed(quorumFailure(.stale)))
-    }
-
-    // MARK: Witnesses
-
-    /// Asks all other owners for a value of which the replies so far have only witnesses. If none
-    /// of them supplies it, the read returns the witness.
-    private mutating func findHolder(of version: GrepvineVersion) -> Step {
-        let others = replicas.indices.filter { !replicas[$0].wasQueried }
-        if !others.isEmpty { return .send(others.map { makeRequest($0, wantsValue: true) }) }
-        if replicas.contains(where: { $0.awaits != .nothing }) { return .wait }
-        // An owner that has refused the request can be asked again.
-        if replicas.contains(where: { $0.failure ?? .unreachable != .unreachable }) {
-            return finish(.failed(quorumFailure(failureCode)))
-        }
-        let witnesses = replicas.compactMap(\.reply).filter { $0.version == version }
-        invariant(
-            witnesses.first?.state == .witness, rule: "E3", "no owner has reported \(version)")
-        // The holder itself has only the witness, and is about to evict it. A read of a single
-        // replica knows nothing about the holder.
-        let isLost = witnesses.count == owners.count && owners.count > 1
-        return isLost ? finish(.evicted(.upperBound(version.clock))) : confirm(witnesses[0])
-    }
-
-    /// Whether the read has a quorum of versions, and waits only for the holder's value.
-    package var awaitsHolder: Bool {
-        guard phase == .collecting, validReplies >= needed else { return false }
-        let version = highestVersion
-        return replicas.contains { $0.reply?.state == .witness && $0.reply?.version == version }
     }
 
     // MARK: Replicas that fail or are slow

@@ -13,8 +13,6 @@ package struct ReplicaReadReply: Hashable, Sendable {
         /// replicas' versions that are not newer, since they may be stale, but deletes nothing
         /// there (rule E1).
         case evicted = 4
-        /// The replica has a live value's witness, which is the reply's record, but not its bytes.
-        case witness = 5
     }
 
     /// The version that the replica holds; `.zero` if the key is absent.
@@ -68,12 +66,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     }
 
     /// Whether the reply needs no further fetch: it carries the record, or the state has no value.
-    package var isComplete: Bool {
-        record != nil && state != .witness || state == .tombstone || !isStoredRecord
-    }
-
-    /// Whether the reply is all that a request for the value can get from the replica.
-    package var answersValueRequest: Bool { isComplete || state == .witness }
+    package var isComplete: Bool { record != nil || state == .tombstone || !isStoredRecord }
 
     /// Whether the replica stores a record (live, expired or tombstone) that read repair can copy.
     package var isStoredRecord: Bool { state != .absent && state != .evicted }

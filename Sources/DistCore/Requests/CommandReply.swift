@@ -28,13 +28,7 @@ package enum CommandReply: Hashable, Sendable {
         case other, wrongType, tooLarge, invalidJSON, schemaViolation, notInteger
         /// A key's proposer has declined a script, which its sender then runs as a transaction.
         case needsTransaction
-        /// The command needs the bytes of a value whose holder the key's proposer cannot reach. The
-        /// client's node runs it again later, so no client receives this code.
-        case needsHolder
     }
-
-    /// Whether this is an error with the code `needsHolder`.
-    package var needsHolder: Bool { if case .error(_, .needsHolder) = self { true } else { false } }
 
     /// The nested replies of an aggregate; empty for any other reply.
     package var elements: [CommandReply] {

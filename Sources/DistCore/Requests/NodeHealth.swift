@@ -28,9 +28,9 @@ package struct NodeHealth: Hashable, Sendable, Codable {
     package var indexedBytes = 0
     /// The client reads that the node has served in the last five minutes.
     package var recentReads = ReadCounts()
-    /// The part of `keys` whose values only another owner has, and the length of those values.
-    package var witnesses = 0
-    package var witnessedBytes = 0
+    /// Always 0. Clients of 0.2.0 reject a frame without these keys.
+    private var witnesses = 0
+    private var witnessedBytes = 0
 
     package init() {}
 }

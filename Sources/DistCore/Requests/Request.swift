@@ -29,7 +29,7 @@ package enum Request: Hashable, Sendable {
     /// connection now holds the key, and `.entry` if the result must not be cached. It takes
     /// its turn among the connection's other requests for the key. The mode is not encoded,
     /// because only a Redis connection sets it.
-    case trackedGet(GrepvineKey, atLeast: GrepvineVersion? = nil, mode: ReadMode = .value)
+    case trackedGet(GrepvineKey, atLeast: GrepvineVersion? = nil)
     /// Waits for invalidations of the keys that this connection holds. `after` is the sequence
     /// number of the last `InvalidationBatch` received on the connection, or 0. `hits` are the keys
     /// that the client's cache has answered since, which count as reads for eviction (rule E2).
@@ -121,17 +121,12 @@ package enum Request: Hashable, Sendable {
     }
 }
 
-/// The part of a string that a read needs, which decides its reply while the only copy of the value
-/// cannot be reached (docs/design/witnesses.md). The raw values are part of the protocol.
+/// The part of a string that a read needs. The raw values are part of the protocol.
 package enum ReadMode: UInt8, Sendable {
-    /// The value. The read misses while its holder cannot be reached.
-    case value
-    /// The value, for a reader that would act on a miss. The read waits for the holder, and fails
-    /// with `unavailable` if the holder does not return.
-    case requiredValue
+    case value = 0
     /// The version, type, expiry and length. The entry may omit the bytes of a string, and eviction
     /// does not count the read.
-    case header
+    case header = 2
 }
 
 /// The expiry to set when a key is written, like the expiry options of Redis's SET command.
@@ -243,10 +238,9 @@ package struct StoredEntry: Hashable, Sendable {
 
     package init(_ record: Record, mayBeStale: Bool) {
         self.init(
-            value: record.isWitness ? [] : record.value, contentType: record.contentType,
+            value: record.value, contentType: record.contentType,
             version: record.version, expiry: record.expiry, mayBeStale: mayBeStale,
             stamp: record.stamp)
-        omittedLength = record.witness?.length
     }
 }
 

@@ -13,12 +13,11 @@ extension PrometheusRenderer {
         report.counter(
             "repairs_total",
             "Stale or missing records repaired, by cause: anti-entropy or recovery (copied to "
-                + "this node), read (read repair by this node on any replica), witness (value "
-                + "fetched in place of its witness).",
+                + "this node), read (read repair by this node on any replica).",
             by: "cause",
             [
                 ("anti-entropy", repair.applied), ("recovery", node.metrics.recordsSynced),
-                ("read", node.metrics.readRepairs), ("witness", node.metrics.restoredValues),
+                ("read", node.metrics.readRepairs),
             ])
         let status = node.repairReport(of: nil)
         report.gauge(

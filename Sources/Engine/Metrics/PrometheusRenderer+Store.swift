@@ -151,11 +151,11 @@ extension PrometheusRenderer {
             "evictions_total",
             "Keys evicted from this node to free memory, by reason: limit (not read"
                 + " recently), expired (TTL had run out), peer (another replica evicted the"
-                + " key), lost (this node was the holder, and no replica had the value).",
+                + " key).",
             by: "reason",
             [
                 ("limit", store.evictions.unread), ("expired", store.evictions.expired),
-                ("peer", store.evictions.byPeer), ("lost", node.metrics.lostValues),
+                ("peer", store.evictions.byPeer),
             ])
     }
 }

@@ -50,11 +50,6 @@ package enum PrometheusRenderer {
                 + "once per replica.",
             ownedKeys)
         report.gauge(
-            "witnessed_bytes",
-            "Length of the values that this node has left to another replica, in bytes. It keeps "
-                + "only their keys and versions (witnesses), because the cache is full.",
-            store.witnessedBytes)
-        report.gauge(
             .unstable("tombstones"),
             "Tombstones on this node: markers of deleted or expired keys that stop stale replicas "
                 + "from restoring the value.",

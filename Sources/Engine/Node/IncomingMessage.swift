@@ -142,11 +142,6 @@ struct IncomingMessage {
         case .evict: try require(replica.handleEvict(body, from: sender, context))
         case .readReport: try require(node.peerBatches.handleReadReport(body, replica))
         case .roomRequest: replica.makeRoom(try decode(), for: sender, context)
-        case .valueRequest:
-            node.restorer.handle(try decode(ValueRequestMessage.self), envelope, context, replica)
-        case .valueReply: try require(node.restorer.handleReply(body, envelope, context, replica))
-        case .holderProbe: node.holderProbe.handleProbe(envelope, context, replica)
-        case .holderProbeReply: node.holderProbe.handleReply(try decode(), envelope, replica)
         case .behind: node.antiEntropy.handleBehind(try decode(), context, replica)
         case .memberReport: try deliverMemberReport(to: node)
         case .clock: deliverClockRequest(to: node)

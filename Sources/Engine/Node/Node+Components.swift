@@ -50,7 +50,6 @@ extension Node {
         leave(visit(&orphanChunks))
         leave(visit(&blocked))
         leave(visit(&transactions))
-        leave(visit(&holderWaits))
         leave(visit(&ingest))
 
         // Queries and tracking read through the components above.
@@ -64,8 +63,6 @@ extension Node {
 
         // The order of the rest does not matter.
         leave(visit(&access))
-        leave(visit(&restorer))
-        leave(visit(&holderProbe))
         leave(visit(&indexer))
         leave(visit(&memoryMonitor))
         leave(visit(&readWindow))
@@ -94,7 +91,6 @@ extension TopologyRegister: NodeComponent {}
 extension SplitBrainResolver: NodeComponent {}
 extension ReplicaRecovery: NodeComponent {}
 extension AntiEntropy: NodeComponent {}
-extension ValueRestorer: NodeComponent {}
 extension WritePath: NodeComponent {}
 extension AtomicCommandCoordinator: NodeComponent {}
 extension OrphanChunkCollector: NodeComponent {}
@@ -118,12 +114,6 @@ extension ScriptCache: NodeComponent {}
 extension ReadWindow: NodeComponent {
     mutating func tick(_ context: NodeContext, _: LocalReplica) {
         tick(context.metrics.reads, at: context.now.instant)
-    }
-}
-
-extension HolderProbe: NodeComponent {
-    static func nextWake(in node: Node) -> Instant {
-        node.holderProbe.isDue(node.replica) ? node.context.now.instant : .distantFuture
     }
 }
 
@@ -199,16 +189,6 @@ extension BlockedClients: NodeComponent {
 
     static func sessionClosed(_ session: UInt64, in node: Node) {
         node.blocked.sessionClosed(session, &node.tracker, node.context)
-    }
-}
-
-extension HolderWaits: NodeComponent {
-    static func tick(in node: Node) {
-        for step in node.holderWaits.takeDue(node.context) { node.perform(step) }
-    }
-
-    static func sessionClosed(_ session: UInt64, in node: Node) {
-        for step in node.holderWaits.takeAll(of: session, node.context) { node.perform(step) }
     }
 }
 

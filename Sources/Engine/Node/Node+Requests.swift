@@ -101,10 +101,10 @@ extension Node {
             reads.beginOnGeneralPath(
                 key, level: level, atLeast: atLeast ?? written, projection: client.projection,
                 purpose: .get(client), deadline: end, context, replica)
-        case .trackedGet(let key, let atLeast, let mode):
+        case .trackedGet(let key, let atLeast):
             guard validate(key, allowingTag: true, id) else { return }
             tracker.beginRead(of: key, id, now: context.now.instant)
-            let client = ClientRead([.init(id, as: command)], mode: mode)
+            let client = ClientRead([.init(id, as: command)], mode: .value)
             reads.beginOnGeneralPath(
                 key, level: .quorum, atLeast: atLeast ?? written, purpose: .trackedGet(client),
                 deadline: end, context, replica)
@@ -299,7 +299,7 @@ extension Node {
             CollectionPageRequest.maxPageSize
         case .atomic(let key, _): key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .get(let key, _, _, _), .delete(let key, _, _, _), .expire(let key, _, _),
-            .trackedGet(let key, _, _):
+            .trackedGet(let key, _):
             key.bytes.withUnsafeBytes { expectedBytes($0) }
         default: nil
         }
@@ -400,7 +400,7 @@ extension Node {
         var estimate = ReplyEstimate()
         switch work {
         case .request(.get(let key, _, _, _), _, _, _, _),
-            .request(.trackedGet(let key, _, _), _, _, _, _):
+            .request(.trackedGet(let key, _), _, _, _, _):
             estimate.bytes = key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .request(.atomic(let key, let command), _, _, _, _):
             replySizes.add(command, on: key, to: &estimate, context, replica)
@@ -445,23 +445,6 @@ extension Node {
     func resumePostponed() {
         while let (event, span) = context.takePostponed() {
             call(in: span) { context.emit(event) }
-        }
-    }
-
-    /// Runs or fails work that has needed a value whose holder could not be reached.
-    func perform(_ step: HolderWaits.Step) {
-        switch step {
-        case .wait: break
-        case .run(let work, let key):
-            let outer = context.enter(work.request.flatMap { context.spans.span(of: $0) })
-            defer { context.enter(outer) }
-            switch work {
-            case .command(let queued): context.emit(.execute(queued, key))
-            case .transaction(let transaction, let id): context.emit(.attempt(transaction, id))
-            }
-        case .fail(.command(let queued), let failure):
-            atomicCommands.proposer.fail(queued, with: failure, context)
-        case .fail(.transaction(_, let id), let failure): context.reply(.failure(failure), to: id)
         }
     }
 

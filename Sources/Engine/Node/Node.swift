@@ -65,11 +65,6 @@ package final class Node {
     package internal(set) var antiEntropy: AntiEntropy
     /// Copies partitions from their other owners after this node has lost data (rule R5).
     package internal(set) var recovery: ReplicaRecovery
-    /// Fetches the values of witnesses that this node should hold (rules E3, E5).
-    package internal(set) var restorer = ValueRestorer()
-    var holderProbe = HolderProbe()
-    /// Holds the commands and transactions that wait for the holder of a value (rule E6).
-    package internal(set) var holderWaits = HolderWaits()
     /// Agrees with the other owners on which tombstones they all hold, and purges those (rules
     /// T1–T5).
     package internal(set) var tombstoneGC: TombstoneGC
@@ -322,7 +317,6 @@ package final class Node {
             writes.beginPlainWrite(mutation, for: client, context, replica)
         case .execute(let queued, let key):
             atomicCommands.execute(queued, on: key, context, replica)
-        case .holderMissed(let work, let key): perform(holderWaits.add(work, needing: key, context))
         case .commandFinished(let requester, let response): deliver(response, to: requester)
         case .feedMemoryGranted(let id): _ = feeds.recipient(of: id)
         case .trackedWritesBegan(let keys, let session):
@@ -379,7 +373,7 @@ extension Node {
         case .zone(.transaction(let id)): transactions.handleWrite(nil, for: id, context, replica)
         case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, context, replica)
         case .trackedGet(let client):
-            if case .value = outcome { client.count(outcome, of: key, context, replica) }
+            client.count(outcome, of: key, context, replica)
             tracker.finishTrackedRead(key, client.readers[0].id, outcome, context, replica)
         case .feed(let id): feeds.finishRead(id, outcome, context)
         case .get, .watch, .delete: break

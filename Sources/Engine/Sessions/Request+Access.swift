@@ -15,7 +15,7 @@ extension Request {
     /// does not compile without a rule.
     package var operation: Operation? {
         switch self {
-        case .get(let key, _, _, _), .trackedGet(let key, _, _):
+        case .get(let key, _, _, _), .trackedGet(let key, _):
             Operation(.get, TagKey.authorizedName(of: key), .read)
         // A batch names only keys that the connection has read.
         case .invalidations: Operation(.get)

@@ -29,10 +29,6 @@ struct ClientState {
             + (tracking?.footprint ?? 0)
     }
 
-    /// A client that watches keys will write on the strength of its reads, so they must not miss a
-    /// value whose holder cannot be reached.
-    var readMode: ReadMode { watched == nil ? .value : .requiredValue }
-
     /// Returns true if `text` has only printable ASCII and no spaces, which separate the fields of
     /// CLIENT LIST.
     static func isValidName(_ text: String) -> Bool {

@@ -46,9 +46,9 @@ extension RedisConnection {
     /// Returns the request to submit in place of `request`, and announces it if it is a write.
     func tracked(_ request: Request, _ id: RequestID, node: Node) -> Request {
         switch request {
-        case .get(let key, _, _, let mode) where state.cachesReply:
+        case .get(let key, _, _, _) where state.cachesReply:
             noteRead(of: key)
-            return .trackedGet(key, mode: mode)
+            return .trackedGet(key)
         case .set(let key, _, _, _, _, _), .delete(let key, _, _, _):
             beginOwnWrite(of: key, id, node: node)
         case .atomic(let key, let command):

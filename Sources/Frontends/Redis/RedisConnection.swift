@@ -788,7 +788,7 @@ extension RedisConnection {
             return node.watch(key(index + 1), id)
         case .flush: request = .flush
         case .get:
-            request = .get(key(index + 1), state.readLevel, mode: state.readMode)
+            request = .get(key(index + 1), state.readLevel)
             size = node.expectedBytes(arguments[index + 1])
         case .delete:
             request = .delete(key(index + 1), state.writeLevel)
@@ -874,7 +874,6 @@ extension RedisConnection {
     func onBehalfOfClient(_ transaction: Transaction, _ node: Node) -> Transaction {
         var transaction = transaction
         transaction.waitsForZone = writesAtLocalQuorum(node)
-        transaction.requiresValues = state.readMode == .requiredValue
         transaction.permissions = TransactionPermissions(
             user: gate.caller.name, rights: gate.caller.permissions)
         if state.tracking != nil {

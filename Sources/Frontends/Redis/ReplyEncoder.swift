@@ -79,8 +79,7 @@ struct ReplyEncoder {
     private func result(of command: AtomicCommand, on value: FetchedValue?) -> CommandReply {
         if let value, value.contentType.isString, command.stringAccess != .value {
             let header = StoredValue(
-                witness: Witness(length: value.bytes.count), value.contentType,
-                expiry: value.recordExpiry)
+                omitting: value.bytes.count, value.contentType, expiry: value.recordExpiry)
             let bytes = value.bytes
             let reply = command.reply(
                 to: header, bytes.bytes, maxSize: maxReplySize, commandContext)

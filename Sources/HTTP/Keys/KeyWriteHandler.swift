@@ -175,7 +175,7 @@ struct KeyWriteHandler: HTTPHandler {
             let kind: SchemaViolation.Kind = code == .invalidJSON ? .invalidJSON : .schema
             let reason = detail.dropFirst("\(kind.rawValue): ".count)
             return HTTPProblem(422, kind.rawValue, reason + "; nothing was written")
-        case .other, .notInteger, .needsTransaction, .needsHolder: return .badRequest(detail)
+        case .other, .notInteger, .needsTransaction: return .badRequest(detail)
         }
     }
 

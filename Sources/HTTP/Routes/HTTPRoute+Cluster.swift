@@ -53,14 +53,12 @@ extension HTTPRoute {
     private static let statusSchema = OpenAPISchema.object([
         "healthy": .boolean, "problems": .array(of: .string), "warnings": .array(of: .string),
         "hit_ratio": .number.orNull, "evicted_miss_ratio": .number.orNull,
-        "indexed_ratio": .number.orNull, "single_copy_keys": .integer,
-        "single_copy_bytes": .integer,
+        "indexed_ratio": .number.orNull,
         "members": members(
             with: ["problem": .string.orNull, "recovering": .integer],
             optional: [
                 "activity": activitySchema, "memory_use": .object(), "stored_bytes": .integer,
                 "original_bytes": .integer, "indexed_bytes": .integer, "recent_reads": .object(),
-                "witnesses": .integer, "witnessed_bytes": .integer,
             ]),
     ])
 

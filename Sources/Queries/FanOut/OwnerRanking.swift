@@ -31,13 +31,12 @@ struct OwnerRanking {
 
     /// Assigns each partition to the best of its owners. Among owners of equal rank, it takes the
     /// one that the partition would cost least, and then the preferred one. A partition with too
-    /// few available owners is assigned to none, and returned as `missing`. One that has a quorum
-    /// but needs all owners is both assigned and missing.
+    /// few available owners is assigned to none, and returned as `missing`.
     ///
     /// - Parameter voters: The owners that count towards a partition's quorum already.
     func assign(
         _ partitions: PartitionSet, to coverage: PartitionFanOut.Coverage,
-        after attempts: PartitionFanOut.Attempts, _ witnesses: PartitionFanOut.Witnesses,
+        after attempts: PartitionFanOut.Attempts,
         voters: (Partition) -> [NodeID]
     ) -> (parts: [(owner: NodeID, partitions: PartitionSet)], missing: PartitionSet) {
         guard let topology else { return ([], partitions) }
@@ -71,22 +70,13 @@ struct OwnerRanking {
                 missing.insert(partition)
                 continue
             }
-            if witnesses.reported.contains(partition) {
-                let asked = taken + candidates.map { ids[$0] }
-                if !topology.establishedOwners(of: partition).allSatisfy(asked.contains) {
-                    missing.insert(partition)
-                }
-            }
-            let holder = witnesses.areExpected ? topology.holder(of: partition) : nil
             func price(_ member: Int) -> (rank: Int, cost: Int) {
-                if ids[member] == holder, ranks[member] != .unresponsive { return (-1, 0) }
                 if partition == pinned?.partition, ids[member] == pinned?.owner { return (-1, 0) }
                 // This node needs no messages, so it is the first to take part.
                 let takesPart = loads[member] > 0 || member == local
                 return (ranks[member].rawValue, takesPart ? loads[member] : cost.ofOwner)
             }
-            let asksAll = coverage == .quorum && witnesses.areExpected
-            for _ in 0..<(asksAll ? candidates.count : count) {
+            for _ in 0..<count {
                 var best = 0
                 for index in 1..<candidates.count
                 where price(candidates[index]) < price(candidates[best]) {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineReplication
 
 /// Divides work on a set of partitions among their owners, and replaces the owners that fail or
-/// decline (rules G2, G5, G6 and C8; docs/design/grep.md).
+/// decline (rules G2, G5 and C8; docs/design/grep.md).
 ///
 /// Each partition is at all times in enough shares, or in `uncovered`. Shares are only ever
 /// appended, so the caller finds the new ones at the end and keeps its own state under their index.
@@ -56,41 +56,24 @@ struct PartitionFanOut {
     /// The owners that were tried without success for the partitions of a share.
     struct Attempts {
         fileprivate(set) var failed: [NodeID] = []
-        /// The reason for the last of those failures.
-        fileprivate var failure = GrepSummary.IncompleteReason.unreachable
-        /// Owners that have witnesses in place of some values, and so cannot answer alone.
-        fileprivate var witnesses: [NodeID] = []
         /// Owners that may have missed writes, or lack a version that the work requires.
         fileprivate var stale: [NodeID] = []
         /// When all remaining owners were first found to be stale.
         fileprivate(set) var staleSince: Instant?
-        /// Whether an owner that is stale or has witnesses should answer with the data that it has.
+        /// Whether an owner that is stale should answer with the data that it has.
         fileprivate(set) var allowsStale = false
         /// Whether the owner has failed before and no other is left, so it may take its time.
         fileprivate(set) var isFinal = false
         /// How often a change of the topology has excused an owner that declined.
         fileprivate var excuses = 0
 
-        func excludes(_ owner: NodeID) -> Bool {
-            failed.contains(owner) || stale.contains(owner) || witnesses.contains(owner)
-        }
-    }
-
-    /// The known and expected witnesses of the owners, for a search of values (rule G6).
-    struct Witnesses {
-        /// Whether the cache is full. The holder is then preferred, and a quorum is all owners.
-        var areExpected = false
-        /// The partitions in which a member of the quorum has witnesses. They need all owners.
-        fileprivate(set) var reported = PartitionSet()
+        func excludes(_ owner: NodeID) -> Bool { failed.contains(owner) || stale.contains(owner) }
     }
 
     static let maxExcuses = 8
 
     private(set) var coverage: Coverage
     private let fallback: Fallback
-    var witnesses = Witnesses()
-    /// The owners that contribute their values to a partition whose holder is unavailable.
-    var partialCoverage = Coverage.oneOwner
     private(set) var shares: [Share] = []
     /// The partitions whose answers are missing or incomplete, and the reasons for that.
     private(set) var uncovered = PartitionSet()
@@ -177,10 +160,8 @@ struct PartitionFanOut {
         claimed.subtract(uncovered)
         if coverage == .quorum, let topology, topology.epoch == epoch {
             return claimed.elements.allSatisfy { partition in
-                let voters = voters(of: partition, in: topology)
-                return voters.count >= topology.repliesNeeded(at: .quorum, for: partition)
-                    && (!witnesses.reported.contains(partition)
-                        || topology.establishedOwners(of: partition).allSatisfy(voters.contains))
+                voters(of: partition, in: topology).count
+                    >= topology.repliesNeeded(at: .quorum, for: partition)
             }
         }
         for share in shares where share.counts { claimed.subtract(share.partitions) }
@@ -212,7 +193,6 @@ extension PartitionFanOut {
         guard hedges.isEmpty || coverage == .quorum else { return }
         var attempts = share.attempts
         attempts.failed += owners
-        attempts.failure = reason
         assign(share.partitions, to: failoverCoverage, after: attempts, because: reason, ranking)
     }
 
@@ -247,25 +227,6 @@ extension PartitionFanOut {
         ask(share.owner, for: rest, after: attempts, epoch: ranking.epoch)
     }
 
-    /// Asks other owners for the partitions in which a share's owner has witnesses (rule G6). That
-    /// owner has declined them, unless it is part of a quorum.
-    mutating func recordWitnesses(in reported: PartitionSet, of index: Int, _ ranking: OwnerRanking)
-    {
-        var partitions = reported
-        var attempts = shares[index].attempts
-        partitions.formIntersection(shares[index].partitions)
-        partitions.subtract(witnesses.reported)
-        guard !partitions.isEmpty else { return }
-        witnesses.areExpected = true
-        if coverage == .quorum {
-            witnesses.reported.formUnion(partitions)
-        } else {
-            shares[index].partitions.subtract(partitions)
-            attempts.witnesses.append(shares[index].owner)
-        }
-        assign(partitions, to: failoverCoverage, after: attempts, ranking)
-    }
-
     /// Chooses owners for a deferred share, whose topology has arrived or whose delay has passed.
     mutating func resume(_ index: Int, _ ranking: OwnerRanking) {
         let share = shares[index]
@@ -279,12 +240,10 @@ extension PartitionFanOut {
     func replacements(for index: Int, excluding owners: [NodeID], _ ranking: OwnerRanking)
         -> [Share]?
     {
-        // No other owner has the values of a holder.
-        guard coverage == .quorum || !witnesses.areExpected else { return nil }
         var attempts = shares[index].attempts
         attempts.failed += owners + [shares[index].owner]
         let (parts, missing) = ranking.assign(
-            shares[index].partitions, to: failoverCoverage, after: attempts, witnesses
+            shares[index].partitions, to: failoverCoverage, after: attempts
         ) { voters(of: $0, in: ranking.topology, ignoring: index) }
         guard missing.isEmpty else { return nil }
         return parts.map {
@@ -325,19 +284,14 @@ extension PartitionFanOut {
         because reason: GrepSummary.IncompleteReason = .unreachable, _ ranking: OwnerRanking
     ) {
         guard !partitions.isEmpty else { return }
-        var (parts, missing) = ranking.assign(partitions, to: coverage, after: attempts, witnesses)
-        {
+        let (parts, missing) = ranking.assign(partitions, to: coverage, after: attempts) {
             voters(of: $0, in: ranking.topology)
         }
         for (owner, part) in parts { ask(owner, for: part, after: attempts, epoch: ranking.epoch) }
-        if !attempts.witnesses.isEmpty, attempts.stale.isEmpty, !attempts.allowsStale {
-            missing.subtract(assignWithoutHolder(missing, after: attempts, ranking))
-        }
         guard !missing.isEmpty else { return }
         var next = attempts
         switch fallback {
-        // Owners that all have witnesses are awaited like stale ones, until a grep combines them.
-        case .wait(let timeout) where !attempts.stale.isEmpty || !attempts.witnesses.isEmpty:
+        case .wait(let timeout) where !attempts.stale.isEmpty:
             let since = attempts.staleSince ?? ranking.now
             next = Attempts(failed: attempts.failed, staleSince: since)
             if ranking.now < since + timeout {
@@ -355,23 +309,5 @@ extension PartitionFanOut {
         case .wait, .widen: return report(missing, as: reason)
         }
         assign(missing, to: coverage, after: next, ranking)
-    }
-
-    /// Reports and returns those of the partitions whose values may be on an owner that has failed.
-    /// The owners with witnesses are asked for the values that they have.
-    private mutating func assignWithoutHolder(
-        _ partitions: PartitionSet, after attempts: Attempts, _ ranking: OwnerRanking
-    ) -> PartitionSet {
-        let partial = PartitionSet(
-            partitions.elements.filter {
-                ranking.topology?.establishedOwners(of: $0).allSatisfy(attempts.witnesses.contains)
-                    != true
-            })
-        report(partial, as: attempts.failure)
-        var next = attempts
-        next.witnesses = []
-        next.allowsStale = true
-        assign(partial, to: partialCoverage, after: next, because: attempts.failure, ranking)
-        return partial
     }
 }

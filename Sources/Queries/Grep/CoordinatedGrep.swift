@@ -95,8 +95,6 @@ package final class CoordinatedGrep {
             query.options.searchesAllOwners ? .allOwners : .oneOwner
         fanOut = PartitionFanOut(
             query.consistency == .quorum ? .quorum : owners, fallback: .wait(staleTimeout))
-        // The merge recognises copies only by their keys.
-        if query.order == .key, query.grouping == nil { fanOut.partialCoverage = .allOwners }
         counts = CountTable(seed: hashSeed)
         merger = HitMerger(sources: 0, order: query.order)
         self.session = session

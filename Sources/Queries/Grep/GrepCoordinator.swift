@@ -21,8 +21,6 @@ package struct GrepCoordinator {
         let partitions: PartitionSet
         /// The partitions that are not searched, and that the next batch reports.
         var skipped: SkippedPartitions
-        /// The partitions that were reported as having witnesses.
-        var witnessed: PartitionSet
         /// The position of the last hit that was sent; nil before the first.
         var lastSent: GrepPosition?
         /// The memory that the coordinator has reserved for the next batch; nil for no limit.
@@ -117,7 +115,6 @@ extension GrepCoordinator {
         stream.compiled = compiled
         stream.charge = QueryCharge(
             user: context.budget.user(of: request.session), bytes: compiled.matcher.compiledBytes)
-        stream.fanOut.witnesses.areExpected = replica.store.hasWitnesses && query.needsHolders
         // A budget applies to each node, so a grep that has one must use them all.
         if maxBytes(for: query, context) == nil {
             let stored = replica.store.statistics
@@ -412,7 +409,6 @@ extension GrepCoordinator {
                 skipped.unavailable, of: index, asStale: false, epoch: epoch, ranking)
             stream.fanOut.decline(
                 skipped.stale, of: index, asStale: true, epoch: context.epoch, ranking)
-            stream.fanOut.recordWitnesses(in: skipped.witnessed, of: index, ranking)
         }
         stream.receive(batch, from: index, now: context.now.instant)
         stream.root.deadline.recordProgress()
@@ -629,8 +625,7 @@ extension GrepCoordinator {
 
     /// Whether a grep at ONE should continue at QUORUM instead of retrying a deferred search. Nodes
     /// that keep stalling may never know that they have caught up, but a quorum of them has every
-    /// acknowledged write (rule G5). It also combines owners that all have witnesses (rule G6).
-    /// It scans more, so a grep with a byte limit stays at ONE.
+    /// acknowledged write (rule G5). It scans more, so a grep with a byte limit stays at ONE.
     private func prefersQuorum(
         for deferred: PartitionFanOut.Share, of stream: CoordinatedGrep, _ context: NodeContext
     ) -> Bool {
@@ -737,8 +732,7 @@ extension LocalReplica {
                 versions.append(retraction)
                 continue
             }
-            let isValue = reply.state == .value || reply.state == .witness
-            let location = isValue ? record.map(RecordLocation.init(of:)) : nil
+            let location = reply.state == .value ? record.map(RecordLocation.init(of:)) : nil
             versions.append(NewerVersion(key: hit.key, version: version, location: location))
         }
         let declined = skipped.partitions
@@ -792,14 +786,14 @@ extension GrepCoordinator {
         localSearches[id] = LocalSearch(
             peer: peer, request: request, message: message, epoch: epoch,
             deadline: context.now.instant + budget,
-            partitions: partitions, skipped: skipped, witnessed: skipped.witnessed,
+            partitions: partitions, skipped: skipped,
             allowance: message.allowance, lastUse: context.now.instant, span: span
         )
         context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
         context.metrics.grep.searches += 1
         var task = makeTask(
             id.number, for: message, in: partitions, of: replica.store.snapshot(),
-            reported: skipped.witnessed, timeout: budget, context, replica)
+            timeout: budget, context, replica)
         // A later page or a confirmation belongs to a grep that has been counted.
         if message.after == nil, message.position == nil, message.unconfirmed == nil {
             let owned = context.topology?.partitions(ownedBy: context.id).count ?? 0
@@ -831,26 +825,14 @@ extension GrepCoordinator {
             among: partitions, for: message.query, at: context.now.wall, in: replica.store)
         skipped.stale.formUnion(incomplete)
         partitions.subtract(incomplete)
-        // A confirmation compares versions, for which a witness is enough.
-        if message.query.needsHolders, message.unconfirmed == nil {
-            skipped.witnessed = replica.store.partitionsWithWitnesses
-            skipped.witnessed.formIntersection(partitions)
-            if message.query.consistency == .one { partitions.subtract(skipped.witnessed) }
-        }
         return (partitions, skipped)
     }
 
-    /// - Parameter reported: The partitions whose witnesses the coordinator is told of.
     private func makeTask(
         _ id: UInt64, for message: GrepOpenMessage, in partitions: PartitionSet,
-        of snapshot: [SegmentSnapshot], reported: PartitionSet, timeout: Duration,
+        of snapshot: [SegmentSnapshot], timeout: Duration,
         _ context: NodeContext, _ replica: LocalReplica
     ) -> SearchTask {
-        costlyInvariant(
-            !message.query.needsHolders || message.unconfirmed != nil || message.allowsStale
-                || partitions.elements.allSatisfy {
-                    reported.contains($0) || !replica.store.hasWitnesses(in: $0)
-                }, rule: "G6", "a search does not report a partition in which it skips witnesses")
         // The minimum key versions that the query requires have been checked. Removing them lets
         // otherwise identical searches share a scan.
         var query = message.query
@@ -862,8 +844,6 @@ extension GrepCoordinator {
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
         task.storedPartitions = replica.store.occupiedPartitionCount
-        task.witnessedPartitions = replica.store.partitionsWithWitnesses
-        task.witnessedPartitions.formIntersection(partitions)
         task.hashSeed = replica.store.configuration.seed
         return task
     }
@@ -1150,21 +1130,18 @@ extension GrepCoordinator {
             let copy = replica.store.slice(
                 of: sliced.unsearched, from: sliced.nextBucket, maxBytes: maxBytes)
         else { return abandonPass(of: id, context, replica) }
-        // The partitions may have moved, or lost values to other holders, since the search began.
+        // The partitions may have moved since the search began.
         var message = search.message
         message.partitions = PartitionSet(Array(sliced.unsearched.prefix(copy.partitionCount)))
         message.after = sliced.after
-        var (partitions, skipped) = searchablePartitions(
+        let (partitions, skipped) = searchablePartitions(
             of: message, epoch: search.epoch, context, replica)
         guard sliced.nextBucket == 0 || !partitions.isEmpty else {
             return abandonPass(of: id, context, replica)
         }
-        skipped.witnessed.subtract(search.witnessed)
-        search.witnessed.formUnion(skipped.witnessed)
         search.skipped.formUnion(skipped)
         var task = makeTask(
             context.nextID(), for: message, in: partitions, of: copy.segments,
-            reported: search.witnessed,
             timeout: max(.zero, search.deadline - context.now.instant), context, replica)
         task.maxBytes = task.maxBytes.map { max(0, $0 - Int(clamping: sliced.work.scannedBytes)) }
         task.compiled = search.compiled

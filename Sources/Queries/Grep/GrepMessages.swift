@@ -15,8 +15,8 @@ package struct GrepOpenMessage: DecodablePeerMessage, WireStruct, Equatable {
     /// The position at which the previous page of the query ended.
     var position: GrepPosition?
     var query: GrepQuery
-    /// Whether the replica should also search partitions in which it may have missed writes, or
-    /// has witnesses. Set when no better replica is available.
+    /// Whether the replica should also search partitions in which it may have missed writes. Set
+    /// when no better replica is available.
     var allowsStale = false
     /// For a confirmation, the hits to confirm, in order. The replica replies only for keys of
     /// which it has a newer version (rule G5).

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// The requested partitions that a replica declined to search, grouped by reason.
 struct SkippedPartitions: Equatable, WireStruct {
-    static let layout = WireLayout(Self.init, \.unavailable, \.stale, \.missingKeys, \.witnessed)
+    static let layout = WireLayout(Self.init, \.unavailable, \.stale, \.missingKeys)
 
     /// Partitions of which the node is not an established owner, that it is still recovering, or
     /// that were assigned in an epoch with other owners (rule M1).
@@ -13,13 +13,10 @@ struct SkippedPartitions: Equatable, WireStruct {
     /// Keys that the query requires at a minimum version, but of which the replica has no record at
     /// all. If no owner has a record, the key counts as deleted.
     var missingKeys: [GrepvineKey] = []
-    /// Partitions in which the replica has witnesses (rule G6). At QUORUM it skips only those, and
-    /// searches its values.
-    var witnessed = PartitionSet()
 
-    var isEmpty: Bool { unavailable.isEmpty && stale.isEmpty && witnessed.isEmpty }
+    var isEmpty: Bool { unavailable.isEmpty && stale.isEmpty }
 
-    /// The partitions that are skipped at any consistency level.
+    /// The partitions that are skipped for any reason.
     var partitions: PartitionSet {
         var partitions = unavailable
         partitions.formUnion(stale)
@@ -30,7 +27,6 @@ struct SkippedPartitions: Equatable, WireStruct {
         unavailable.formUnion(other.unavailable)
         stale.formUnion(other.stale)
         missingKeys += other.missingKeys
-        witnessed.formUnion(other.witnessed)
     }
 
     var isValid: Bool { missingKeys.count <= GrepQuery.maxKeyVersions }

@@ -234,7 +234,7 @@ package struct AtomicCommandCoordinator: ~Copyable {
         _ requestID: UInt64, _ response: Response, _ context: NodeContext
     ) {
         let pending = remove(requestID)
-        proposer.finishCommand(pending.queued, on: pending.key, response, context)
+        proposer.sendReply(pending.queued.requester, response, context)
     }
 
     /// Returns a command that is due, or that a query is about.

@@ -101,7 +101,7 @@ package final class CommandQueue {
         func matches(_ other: ReadCoordinator.Outcome) -> Bool {
             switch (outcome, other) {
             case (.value(let own), .value(let read)): own.version == read.version
-            case (.value, _), (_, .value), (_, .witness): false
+            case (.value, _), (_, .value): false
             default: outcome.storedVersion == other.storedVersion
             }
         }

@@ -284,9 +284,6 @@ package struct Proposer: ~Copyable {
             rule: "F6", "no other command writes under a ballot of get-or-compute")
         let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
         let size = context.limits.chunkSize
-        invariant(
-            result.after?.isWitness != true || result.after == result.before, rule: "E6",
-            "a round writes a witness only to rewrite it unchanged")
         let split = result.after.flatMap { ChunkedWrite($0, of: key, under: ballot, size: size) }
         let root = Record(key, split?.value ?? result.after, ballot)
         round.droppedChunks = root.chunksDropped(from: result.before)
@@ -378,9 +375,8 @@ package struct Proposer: ~Copyable {
         for index in round.batch.indices {
             if case .atomic(_, let version) = response {
                 let version = round.version(ofCommand: index, below: version)
-                finishCommand(
-                    round.batch[index], on: queue.key, .atomic(round.replies[index], version),
-                    context)
+                sendReply(
+                    round.batch[index].requester, .atomic(round.replies[index], version), context)
             } else {
                 sendReply(round.batch[index].requester, response, context)
             }
@@ -533,10 +529,6 @@ package struct Proposer: ~Copyable {
                 continue
             }
             if let mutation = command.mutation {
-                guard mutation.change != .expire || value?.isWitness != true else {
-                    round.replies.append(CommandFailure.needsHolder.reply)
-                    continue
-                }
                 let effect = mutation.apply(to: &value, now: context.now.wall)
                 if effect.contains(.written) {
                     hasChanged = true
@@ -556,8 +548,6 @@ package struct Proposer: ~Copyable {
                         on: key, value: &value, isDelete: &isDelete, commandContext, context,
                         replica))
                 value?.chunks = before?.chunks
-            } else if value?.isWitness == true {
-                round.replies.append(command.apply(toWitness: &value, commandContext))
             } else {
                 round.replies.append(
                     command.apply(to: &value, of: key, commandContext, replica.store))
@@ -778,7 +768,7 @@ package struct Proposer: ~Copyable {
             replica.releaseEverywhere(round.ballot, on: collection, context)
             return finishRound(of: queue, .failure(context.failure(for: quorumFailure)), context)
         case .evicted: round.isEvicted = true
-        case .tombstone, .expired, .absent, .witness:
+        case .tombstone, .expired, .absent:
             reads.isIncomplete = true
             // Another node deleted the chunk before it received the pin. Removing the pin makes the
             // reader restart. The missing chunk is data loss only if the current root lists it.
@@ -896,23 +886,6 @@ package struct Proposer: ~Copyable {
     }
 
     // MARK: Replies
-
-    /// Replies to a command, unless it must wait on this node for the holder of its value.
-    mutating func finishCommand(
-        _ queued: borrowing QueuedCommand, on key: GrepvineKey, _ response: Response,
-        _ context: NodeContext
-    ) {
-        if case .atomic(let reply, _) = response, reply.needsHolder, !queued.isForwarded {
-            return context.emit(.holderMissed(.command(copy queued), key))
-        }
-        sendReply(queued.requester, response, context)
-    }
-
-    package mutating func fail(
-        _ queued: QueuedCommand, with failure: GrepvineError, _ context: NodeContext
-    ) {
-        sendReply(queued.requester, .failure(failure), context)
-    }
 
     mutating func sendReply(
         _ requester: QueuedCommand.Requester, _ response: Response, _ context: NodeContext

@@ -27,15 +27,6 @@ package struct QueuedCommand {
         /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
         /// promise.
         case none
-
-        /// The request of a client of this node that waits for one command on its own key.
-        var clientRequest: RequestID? {
-            switch self {
-            case .client(let request): request
-            case .write(let client): client.request
-            default: nil
-            }
-        }
     }
 
     let command: AtomicCommand

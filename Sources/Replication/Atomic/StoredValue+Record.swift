@@ -3,8 +3,8 @@ package import GrepvineDistCore
 
 extension StoredValue {
     package init(_ record: Record) {
-        if let witness = record.witness {
-            self.init(witness: witness, record.contentType, expiry: record.expiry)
+        if let header = record.header {
+            self.init(omitting: header.length, header.contentType, expiry: record.expiry)
         } else {
             self.init(recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
         }
@@ -18,12 +18,6 @@ extension Record {
     init(_ key: GrepvineKey, _ value: StoredValue?, _ ballot: GrepvineVersion) {
         guard let value else {
             self = .tombstone(key, ballot)
-            return
-        }
-        if let witness = value.witness {
-            self.init(
-                key: key, version: ballot, expiry: value.expiry, contentType: value.contentType,
-                witness: witness, stamp: value.stamp)
             return
         }
         let contents = value.recordContents

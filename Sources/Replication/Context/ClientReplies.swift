@@ -135,8 +135,7 @@ extension RequestID {
 extension Response {
     /// Whether a proposer has left a command unexecuted, so that it runs again in another way.
     var isDeclined: Bool {
-        guard case .atomic(.error(_, let code), _) = self else { return false }
-        return code == .needsTransaction || code == .needsHolder
+        if case .atomic(.error(_, .needsTransaction), _) = self { true } else { false }
     }
 
     /// The approximate memory that the response takes, in bytes; nil for a failure.

@@ -56,8 +56,6 @@ package enum ComponentEvent {
     indirect case mutate(Mutation, ClientWrite)
     /// Requests that an atomic command run on the proposer of its key.
     indirect case execute(QueuedCommand, GrepvineKey)
-    /// A command or transaction needs a value whose holder cannot be reached.
-    indirect case holderMissed(HolderWaits.Work, GrepvineKey)
     /// An atomic command requested by another component has finished.
     indirect case commandFinished(QueuedCommand.Requester, Response)
     /// A read requested by another component has finished.
@@ -84,7 +82,7 @@ package enum ComponentEvent {
     case transactionWriteLost(TransactionID)
     /// A key is about to get a new version without a change of its value.
     indirect case rewritten(version: GrepvineVersion, original: GrepvineVersion)
-    /// Requests one run of a blocking command, or of a transaction that has waited for a holder.
+    /// Requests one run of a blocking command.
     indirect case attempt(Transaction, RequestID)
     /// One run of a blocking command has ended.
     indirect case attemptFinished(RequestID, Response)

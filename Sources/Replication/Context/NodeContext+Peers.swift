@@ -134,22 +134,6 @@ extension NodeContext {
         peers[node]?.health.isAvoided(at: now.instant) ?? false
     }
 
-    /// Whether a node is unreachable, or is connected but has stopped sending anything.
-    package func isSilent(_ node: NodeID) -> Bool {
-        !isReachable(node) || peers.position(of: node).map { peers.all[$0].health.isSilent } == true
-    }
-
-    /// The position of a partition's first owner in the peer table, if it is a healthy peer. In a
-    /// full cache it is the one that has the values.
-    func holderPeer(of partition: Partition) -> Int? {
-        for position in 0..<routes.ownerCount(of: partition) {
-            let owner = routes.owner(position, of: partition)
-            guard owner.preference == 0, owner.peer >= 0 else { continue }
-            return peers.isLagging(at: owner.peer) ? nil : owner.peer
-        }
-        return nil
-    }
-
     /// The sort key of a reachable peer for reads, lowest first. A peer in another zone ranks like
     /// one that is 16 times slower. A suspected peer ranks after all others.
     @inline(__always)

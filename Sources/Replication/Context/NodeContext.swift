@@ -674,10 +674,7 @@ extension NodeContext {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
         let before = limits
         apply(new.settings)
-        // A node that reports the version with `witnesses off` must not demote another value.
-        if limits.eviction != before.eviction || limits.usesWitnesses != before.usesWitnesses {
-            replica.beginMaintenance(self)
-        }
+        if limits.eviction != before.eviction { replica.beginMaintenance(self) }
         if old != nil {
             let version = Int(clamping: new.settings.version)
             log(.info, "settings-applied", ["version": .count(version)])

@@ -25,11 +25,6 @@ package struct ClientRead {
         self.mode = mode
     }
 
-    /// Whether the read must wait if it finds only a witness (rule E6).
-    var waitsForHolder: Bool {
-        mode == .requiredValue && readers.contains { $0.command?.isAnsweredByWitness != true }
-    }
-
     /// Whether eviction counts the read.
     var touchesKey: Bool {
         mode != .header && readers.contains { $0.command?.touchesKey ?? true }
@@ -62,10 +57,9 @@ package struct ClientRead {
             return
         }
         for reader in readers {
-            let response =
-                headerResponse(to: reader, from: outcome, mayBeStale: mayBeStale, context)
-                ?? .entry(context.entry(from: outcome, of: key, mayBeStale: mayBeStale, replica))
-            context.reply(response, to: reader.id)
+            var entry = context.entry(from: outcome, of: key, mayBeStale: mayBeStale, replica)
+            if let header = outcome.liveRecord?.header { entry?.omitValue(header) }
+            context.reply(.entry(entry), to: reader.id)
         }
     }
 
@@ -74,29 +68,16 @@ package struct ClientRead {
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard context.countsReads(of: readers[0].id.session), touchesKey else { return }
-        let isHit =
-            switch outcome {
-            case .value: true
-            case .witness: readers.allSatisfy { $0.command?.stringAccess == .header }
-            default: false
-            }
-        if isHit { replica.countRead(of: key, context) }
+        guard case .value = outcome, context.countsReads(of: readers[0].id.session), touchesKey
+        else { return }
+        replica.countRead(of: key, context)
     }
+}
 
-    /// Returns the response if the outcome is a witness, and that is all that the reader needs.
-    private func headerResponse(
-        to reader: Reader, from outcome: ReadCoordinator.Outcome, mayBeStale: Bool,
-        _ context: NodeContext
-    ) -> Response? {
-        guard case .witness(let record) = outcome,
-            mode == .header || reader.command?.isAnsweredByWitness == true
-        else { return nil }
-        context.metrics.reads.hits += 1
-        guard let command = reader.command else {
-            return .entry(StoredEntry(record, mayBeStale: mayBeStale))
-        }
-        var value: StoredValue? = StoredValue(record)
-        return .atomic(command.apply(to: &value, context.commandContext().on(record.key)), .zero)
+extension StoredEntry {
+    fileprivate mutating func omitValue(_ header: Record.StringHeader) {
+        value = []
+        contentType = header.contentType
+        omittedLength = header.length
     }
 }

@@ -12,10 +12,9 @@ struct PendingFastRead {
     var hedgeAt = Instant.distantFuture
     /// Number of replies required from other replicas.
     let requiredReplies: Int
-    /// Whether the local replica counts towards the level.
+    /// Whether the local replica counts towards the level. It then supplies the value, and the others
+    /// return only versions.
     let isLocalOwner: Bool
-    /// Whether the local replica supplies the value, so that the others return only versions.
-    let hasLocalValue: Bool
     /// Whether a Redis connection waits for the read, and takes its reply from `FastPathReplies`.
     let usesFastReply: Bool
     /// The version on which all replies so far agree.
@@ -28,7 +27,6 @@ struct PendingFastRead {
     var command: SlotArray<AtomicCommand>.Index?
     /// The part of a string that the command needs.
     var access = StringAccess.value
-    var mode = ReadMode.value
     /// The size of the prepare that is stored after the key; 0 if the read has no ballot.
     let prepareSize: UInt8
     /// Whether the local replica was read when the read began, instead of when it ends.
@@ -52,7 +50,7 @@ struct PendingFastRead {
 
     /// Whether the read needs the value from another replica, and none that was asked for it has
     /// replied.
-    var awaitsValue: Bool { !hasLocalValue && queriedForValue & replied == 0 }
+    var awaitsValue: Bool { !isLocalOwner && queriedForValue & replied == 0 }
 
     mutating func markQueried(_ ownerIndex: Int, forValue: Bool) {
         queried |= 1 << UInt16(ownerIndex)

@@ -61,8 +61,6 @@ package struct PendingRead {
     var bytes = 0
     /// The result that a replica may return in place of a large value.
     var projection: Projection?
-    /// Whether the read has found only a witness, and starts again when its timer fires (rule E6).
-    var isWaitingForHolder = false
 }
 
 extension PendingRead {
@@ -102,11 +100,6 @@ extension PendingRead.Purpose {
 }
 
 extension PendingRead {
-    /// Whether the reader needs more than a witness, and there is time for another attempt.
-    func canWaitForHolder(_ context: NodeContext) -> Bool {
-        purpose.client?.waitsForHolder == true && context.canWaitForHolder(until: deadline)
-    }
-
     /// Whether the read has timed out. A read for the change feed outlasts its deadline while a
     /// reply is in transit, because the feed cannot continue without the value (rule A4).
     func isOverdue(_ context: NodeContext) -> Bool {

@@ -5,7 +5,7 @@ import GrepvineTransport
 
 /// A small result that a replica may return in place of a large value (docs/design/replication.md).
 package enum Projection: Equatable {
-    /// The witness of a string.
+    /// The type, expiry and length of a string.
     case header
     /// The reply to a command that only reads.
     case reply(AtomicCommand)
@@ -63,17 +63,32 @@ package struct ProjectedReadMessage: DecodablePeerMessage, WireValue, Equatable 
 }
 
 extension Record {
-    /// The content type of a record whose value is the length of the real one (8 bytes) and an
-    /// encoded response. No stored record has it.
+    /// The content type of a record whose value is the length of the real one (8 bytes), and either
+    /// its content type (1 byte) or an encoded response. No stored record has it.
     private static let projectedType = GrepvineContentType.metadataRecord
+
+    /// The length and type of a string whose bytes a reader does not need.
+    typealias StringHeader = (length: Int, contentType: GrepvineContentType)
+
+    private static let headerSize = 9
+
+    /// Nil unless this record stands for the header of a string.
+    var header: StringHeader? {
+        guard contentType == Self.projectedType, value.count == Self.headerSize else { return nil }
+        return (projectedLength, GrepvineContentType(rawValue: value[8]))
+    }
+
+    private var projectedLength: Int {
+        value.withUnsafeBytes { Int(min($0.word(at: 0), UInt64(Self.maxValueSize))) }
+    }
 
     /// The reply and the length of the value, if this record stands for the reply to a command.
     var projected: (reply: CommandReply, length: Int)? {
-        guard contentType == Self.projectedType, value.count > 8 else { return nil }
+        guard contentType == Self.projectedType, value.count > Self.headerSize else { return nil }
         return value.withUnsafeBytes { bytes in
             let response = try? Response(decoding: UnsafeRawBufferPointer(rebasing: bytes[8...]))
             guard case .atomic(let reply, _)? = response else { return nil }
-            return (reply, Int(min(bytes.word(at: 0), UInt64(Self.maxValueSize))))
+            return (reply, projectedLength)
         }
     }
 
@@ -87,7 +102,17 @@ extension Record {
         self.init(key: key, version: version, contentType: Self.projectedType, value: bytes.bytes)
     }
 
-    fileprivate var isProjection: Bool { isWitness || contentType == Self.projectedType }
+    /// Creates the record that stands for the header of a string.
+    fileprivate init(headerOf stored: RecordView, _ key: GrepvineKey) {
+        var bytes = ByteWriter(capacity: Self.headerSize)
+        bytes.write(UInt64(stored.valueLength))
+        bytes.write(stored.contentType.rawValue)
+        self.init(
+            key: key, version: stored.version, expiry: stored.expiry,
+            contentType: Self.projectedType, value: bytes.bytes, stamp: stored.stamp)
+    }
+
+    fileprivate var isProjection: Bool { contentType == Self.projectedType }
 }
 
 extension ReplicaReadReply {
@@ -96,11 +121,9 @@ extension ReplicaReadReply {
 }
 
 extension RecordView {
-    /// Whether this is a witness, or a user's string that is worth a `Projection`.
+    /// Whether this is a user's string that is worth a `Projection`.
     @inline(__always)
-    var isLargeString: Bool {
-        (valueLength > Projection.maxPlainSize || isWitness) && contentType.isString
-    }
+    var isLargeString: Bool { valueLength > Projection.maxPlainSize && contentType.isString }
 
     /// Runs a command on the bytes of a large string where they are. Returns nil if the command
     /// needs more than this record has, or if its reply is large itself.
@@ -108,8 +131,8 @@ extension RecordView {
     /// The record may be compressed only if the command needs no more than the header.
     func reply(to command: AtomicCommand, _ context: NodeContext) -> CommandReply? {
         let access = command.stringAccess
-        guard isLargeString, access == .header || access == .part && !isWitness else { return nil }
-        let header = StoredValue(witness: Witness(length: valueLength), contentType, expiry: expiry)
+        guard isLargeString, access != .value else { return nil }
+        let header = StoredValue(omitting: valueLength, contentType, expiry: expiry)
         let bytes = access == .part ? value : UnsafeRawBufferPointer(start: nil, count: 0)
         return command.reply(
             to: header, bytes.bytes, maxSize: ReadPath.maxFastPathValueSize,
@@ -168,9 +191,7 @@ extension LocalReplica {
         _ context: NodeContext
     ) -> Bool {
         let access = projection.stringAccess
-        guard reply.state == .value || reply.state == .witness, access != .value else {
-            return false
-        }
+        guard reply.state == .value, access != .value else { return false }
         let hash = store.hash(of: key)
         guard let stored = key.bytes.withUnsafeBytes({ load($0, hash, for: access, context) }),
             stored.isLargeString
@@ -180,9 +201,8 @@ extension LocalReplica {
             reply.record = Record(
                 projecting: result, of: key, stored.version, length: stored.valueLength)
         } else {
-            reply.record = stored.record(with: Witness(length: stored.valueLength))
+            reply.record = Record(headerOf: stored, key)
         }
-        reply.state = .value
         return true
     }
 

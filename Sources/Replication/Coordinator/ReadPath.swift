@@ -89,9 +89,8 @@ package struct ReadPath: ~Copyable {
         // The general path has the error for a bad key.
         guard GrepvineKey.isReadable(key) else { return false }
         let access = command?.stringAccess ?? .value
-        let source = replica.valueSource(key, hash, for: access, context)
         // Sending the command to the value is cheaper than fetching the value.
-        guard !needsProjection(command, of: hash, from: source, context) else { return false }
+        guard !needsProjection(command, of: hash, context) else { return false }
         var id = id
         id.keyOrderTicket = context.replies.order.queueID(of: id.session, key.bytes)
         let level = level ?? context.configuration.readConsistency
@@ -100,7 +99,7 @@ package struct ReadPath: ~Copyable {
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
         guard
             beginOnFastPath(
-                key, hash, level, id, from: source, until: end, usesFastReply: true, context)
+                key, hash, level, id, until: end, usesFastReply: true, context)
         else {
             // No other replica was asked, perhaps because none is needed.
             return Self.replyLocally(key, hash, level, to: id, as: command, context, replica)
@@ -123,13 +122,11 @@ package struct ReadPath: ~Copyable {
         return key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
             let access = command?.stringAccess ?? .value
-            let source = replica.valueSource(bytes, hash, for: access, context)
-            guard !needsProjection(command, of: hash, from: source, context),
+            guard !needsProjection(command, of: hash, context),
                 beginOnFastPath(
-                    bytes, hash, level, id, from: source, until: end, usesFastReply: false, context)
+                    bytes, hash, level, id, until: end, usesFastReply: false, context)
             else { return false }
             attach(command, access)
-            fastPath[fastPath.indices.upperBound - 1].mode = mode
             return true
         }
     }
@@ -140,7 +137,7 @@ package struct ReadPath: ~Copyable {
     /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
     private mutating func beginOnFastPath(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
-        _ request: RequestID, from source: ValueSource, until end: Instant, usesFastReply: Bool,
+        _ request: RequestID, until end: Instant, usesFastReply: Bool,
         prepare: PaxosPrepareMessage? = nil, _ context: NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
@@ -150,22 +147,11 @@ package struct ReadPath: ~Copyable {
             context.limits.allowsFastPath,
             fastPath.count < context.limits.maxPendingOperations / Self.fastPathOperationsDivisor
         else { return false }
-        var holder: Int?
-        if case .holder = source, let peer = context.holderPeer(of: hash.partition),
-            context.peers.acceptsBatches(at: peer)
-        {
-            holder = peer
-        }
-        let isWitness = source.knownLength != nil
-        // This node has only the witness, and the holder cannot be asked in a batch.
-        guard holder != nil || !isWitness else { return false }
-        let isLocalOwner = context.isOwner(of: hash.partition) && !(isWitness && level == .one)
-        let hasLocalValue = isLocalOwner && !isWitness
+        let isLocalOwner = context.isOwner(of: hash.partition)
         let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
         // The local replica is enough, or the remote value is large. Such a value gains nothing
         // from batching, and would use memory while buffered.
-        guard requiredReplies > 0,
-            hasLocalValue || source.knownLength ?? valueSizeEstimate <= Self.maxFastPathValueSize
+        guard requiredReplies > 0, isLocalOwner || valueSizeEstimate <= Self.maxFastPathValueSize
         else { return false }
         costlyInvariant(
             context.quorumRule(of: hash.partition) == .majority, rule: "M2",
@@ -174,24 +160,20 @@ package struct ReadPath: ~Copyable {
         var read = PendingFastRead(
             request: request, hash: hash, level: owners == 1 ? .quorum : level,
             startedAt: context.now.instant, deadline: end, requiredReplies: requiredReplies,
-            isLocalOwner: isLocalOwner, hasLocalValue: hasLocalValue, usesFastReply: usesFastReply,
+            isLocalOwner: isLocalOwner, usesFastReply: usesFastReply,
             prepareSize: UInt8(prepare?.batchedSize ?? 0))
         /// The highest tail latency among the queried replicas, in nanoseconds.
         var tailLatency: Int64 = 0
-        // Unless the value is local, the holder or the nearest replica sends it.
+        // Unless the value is local, the nearest replica sends it.
         var valueSource: Int?
         for _ in 0..<requiredReplies {
-            guard
-                let (ownerIndex, peer) = holder.take().map({ (0, $0) })
-                    ?? nextOwner(for: read, context)
-            else { return false }
-            if !hasLocalValue, valueSource == nil { valueSource = ownerIndex }
+            guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return false }
+            if !isLocalOwner, valueSource == nil { valueSource = ownerIndex }
             read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
             tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
         }
         if fastPath.oldest == nil { hedging.nextFastPathHedge = .distantFuture }
-        // No other owner could send the value of a witness.
-        if tailLatency < context.retryNanoseconds, !isWitness {
+        if tailLatency < context.retryNanoseconds {
             read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
             hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
         }
@@ -349,19 +331,11 @@ package struct ReadPath: ~Copyable {
             let key = key(of: index)
             let record = replica.load(key, read.hash, for: read.access, context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            // The local replica is recovering or has another version, a transaction has locked the
-            // key, or nobody has sent the value of a witness.
-            guard let reply, read.agrees(with: reply.version),
-                !replica.promises.isLocked(read.hash),
-                reply.state != .witness || found != nil || read.access == .header
-            else {
-                return fallBack(index, context, replica)
-            }
-            switch reply.state {
-            case .value: found = record
-            case .witness: found = found ?? record
-            default: found = nil
-            }
+            // The local replica is recovering or has another version, or a transaction has locked the
+            // key.
+            guard let reply, read.agrees(with: reply.version), !replica.promises.isLocked(read.hash)
+            else { return fallBack(index, context, replica) }
+            found = reply.state == .value ? record : nil
         }
         costlyInvariant(
             found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
@@ -430,13 +404,10 @@ package struct ReadPath: ~Copyable {
     /// While remote values are small, batching saves more than a projection.
     @inline(__always)
     private func needsProjection(
-        _ command: AtomicCommand?, of hash: KeyHash, from source: ValueSource,
-        _ context: NodeContext
+        _ command: AtomicCommand?, of hash: KeyHash, _ context: NodeContext
     ) -> Bool {
-        guard let command else { return false }
-        let remoteSize =
-            source.knownLength ?? (context.isOwner(of: hash.partition) ? 0 : valueSizeEstimate)
-        return remoteSize > Self.minEstimate && Projection(command) != nil
+        guard let command, !context.isOwner(of: hash.partition) else { return false }
+        return valueSizeEstimate > Self.minEstimate && Projection(command) != nil
     }
 
     /// Gives the read that has just begun the command whose reply its client wants.
@@ -514,7 +485,7 @@ package struct ReadPath: ~Copyable {
         case .atomic: request.localCopy != nil
         // The general path limits the memory that large values take, and reports stable points.
         case .transaction(_, _, removalBound: nil):
-            context.isOwner(of: hash.partition) && replica.store.witness(of: key, hash) == nil
+            context.isOwner(of: hash.partition)
                 && (!replica.store.hasLargeRecords
                     || replica.store.find(key, hash)?.valueLength ?? 0
                         <= (request.projection == nil
@@ -586,7 +557,7 @@ package struct ReadPath: ~Copyable {
         let level = fastPath[index].level
         let key = GrepvineKey(Array(key(of: index)))
         let command = fastPath[index].command.map { commands.take($0) }
-        let client = ClientRead([.init(request, as: command)], mode: fastPath[index].mode)
+        let client = ClientRead([.init(request, as: command)], mode: .value)
         fastPath.finish(at: index)
         beginOnGeneralPath(
             key, level: level, projection: client.projection, purpose: .get(client),
@@ -634,19 +605,9 @@ package struct ReadPath: ~Copyable {
         _ replica: LocalReplica
     ) {
         let partition = Partition(of: key)
-        var owners =
+        let owners =
             purpose.owner.map { [$0] }
             ?? context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
-        let access = projection?.stringAccess ?? .value
-        let source = key.bytes.withUnsafeBytes {
-            let hash = replica.store.hash(of: $0, partition: partition)
-            return replica.valueSource($0, hash, for: access, context)
-        }
-        if case .holder = source, let peer = context.holderPeer(of: partition),
-            let index = owners.firstIndex(of: context.peers.all[peer].id)
-        {
-            owners.insert(owners.remove(at: index), at: 0)
-        }
         let local = context.localQuorum(of: partition, at: level)
         var read = PendingRead(
             key: key, partition: partition,
@@ -676,9 +637,7 @@ package struct ReadPath: ~Copyable {
         invariant(
             requests.count(where: \.wantsValue) == 1, rule: "R1",
             "a read starts with the requests \(requests)")
-        if !owners.contains(context.id) || source.knownLength != nil {
-            read.bytes = source.knownLength ?? valueSizeEstimate
-        }
+        if !owners.contains(context.id) { read.bytes = valueSizeEstimate }
         if projection?.isWorthSending == true { read.projection = projection }
         bytesHeld += read.bytes
         generalPath[id] = read
@@ -728,7 +687,6 @@ package struct ReadPath: ~Copyable {
         for owner in unreachable {
             handleFailure(.unreachable, of: id, from: owner, context, replica)
         }
-        skipSilentHolder(of: id, context, replica)
     }
 
     /// Serves a read's request to this node's own replica.
@@ -774,8 +732,8 @@ package struct ReadPath: ~Copyable {
         let projection = wantsValue ? generalPath[id]?.projection : nil
         let isProjected =
             projection.map { replica.project($0, ofString: key, into: &reply, context) } ?? false
-        if !isProjected, reply.isStoredRecord, wantsValue || reply.state == .witness {
-            reply.record = replica.loadRecordOrWitness(key, context)
+        if !isProjected, reply.isStoredRecord, wantsValue {
+            reply.record = replica.loadRecord(key, partition, context)
         }
         handleReadReply(reply, of: id, from: context.id, context, replica)
     }
@@ -832,7 +790,7 @@ package struct ReadPath: ~Copyable {
         _ id: UInt64, _ step: ReadCoordinator.Step, _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch step {
-        case .wait: skipSilentHolder(of: id, context, replica)
+        case .wait: break
         case .send(let requests): sendRequests(requests, for: id, context, replica)
         // A projection cannot repair a replica, so the read starts again without it.
         case .readRepair(let reply, _) where reply.isProjected:
@@ -848,9 +806,6 @@ package struct ReadPath: ~Copyable {
             if !read.waitsForPromises, let step = generalPath[id]?.coordinator.abortOnConflict() {
                 proceed(id, step, context, replica)
             }
-        case .finish(.witness) where generalPath[id]?.canWaitForHolder(context) == true:
-            generalPath[id]?.isWaitingForHolder = true
-            generalPath[id]?.outstanding = []
         case .finish(let outcome):
             let read = remove(id)
             // A read under a ballot needs no background repair, because its command is about to
@@ -866,12 +821,6 @@ package struct ReadPath: ~Copyable {
         of read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        if case .witness(let record) = outcome, read.projection == nil,
-            context.configuration.plantedBugs.contains(.silenceAsLoss)
-        {
-            let lost = ReadCoordinator.Outcome.evicted(.upperBound(record.version.clock))
-            return reportOutcome(of: read, lost, context, replica)
-        }
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
             // The read has already waited, for a lock or for anti-entropy.
@@ -889,18 +838,15 @@ package struct ReadPath: ~Copyable {
         case .deltaBase where outcome == .absent, .feed where outcome == .absent:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.emit(.readFinished(read.key, read.purpose, removed))
-        case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed:
+        case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict, .feed,
+            .trackedGet:
             return context.emit(.readFinished(read.key, read.purpose, outcome))
-        case .trackedGet(let client):
-            context.emit(.readFinished(read.key, read.purpose, outcome))
-            // The tracker answers any other read, because the client may cache it.
-            guard case .witness = outcome else { return }
-            replyWithOutcome(to: client, outcome, of: read, context, replica)
         case .get(let client):
             if let failure {
                 for reader in client.readers { context.reply(failure, to: reader.id) }
             } else {
-                replyWithOutcome(to: client, outcome, of: read, context, replica)
+                let isStale = read.coordinator.mayBeStale
+                client.reply(with: outcome, of: read.key, mayBeStale: isStale, context, replica)
             }
         case .watch(let request, let earlier):
             let bound = max(earlier, read.coordinator.lowestStablePoint)
@@ -916,19 +862,6 @@ package struct ReadPath: ~Copyable {
             }
         }
         if failure != nil { context.metrics.readFailures += 1 }
-    }
-
-    private func replyWithOutcome(
-        to client: ClientRead, _ outcome: ReadCoordinator.Outcome, of read: PendingRead,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard case .witness = outcome, client.waitsForHolder else {
-            let isStale = read.coordinator.mayBeStale
-            return client.reply(with: outcome, of: read.key, mayBeStale: isStale, context, replica)
-        }
-        context.metrics.readFailures += 1
-        let failure = context.holderUnavailable(of: read.key)
-        for reader in client.readers { context.reply(.failure(failure), to: reader.id) }
     }
 
     private mutating func remove(_ id: UInt64) -> PendingRead {
@@ -1059,17 +992,6 @@ package struct ReadPath: ~Copyable {
         }
     }
 
-    /// Stops waiting for a silent owner if the read lacks only its value. The read then returns the
-    /// witness, from which nothing irreversible follows (rule E6).
-    private mutating func skipSilentHolder(
-        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard generalPath[id]?.coordinator.awaitsHolder == true,
-            let request = generalPath[id]?.outstanding.first(where: { context.isSilent($0.owner) })
-        else { return }
-        handleFailure(.unreachable, of: id, from: request.owner, context, replica)
-    }
-
     /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
     /// deadline.
     package mutating func handleTimer(
@@ -1078,8 +1000,6 @@ package struct ReadPath: ~Copyable {
         let id = timer.number
         // Timers are never cancelled, and most reads finish long before theirs fires.
         guard let read = generalPath[id] else { return }
-        // The holder may be back by now.
-        if read.isWaitingForHolder { return restart(remove(id), context, replica) }
         if read.isOverdue(context) {
             if let step = generalPath[id]?.coordinator.timeOut() {
                 proceed(id, step, context, replica)

@@ -447,9 +447,8 @@ package struct WritePath: ~Copyable {
     private mutating func beginFastAccept(
         _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        // The fast path serves only QUORUM, and a batch cannot carry a reservation, a witness or
-        // large replies.
-        guard request.level == .quorum, request.reservedOn.isEmpty, !request.record.isWitness,
+        // The fast path serves only QUORUM, and a batch cannot carry a reservation or large replies.
+        guard request.level == .quorum, request.reservedOn.isEmpty,
             request.replies.count <= Self.maxFastPathValueSize
         else { return false }
         let end = context.operationDeadline
@@ -501,7 +500,6 @@ package struct WritePath: ~Copyable {
         // The value is small, or the base is not at hand or much larger than the value.
         guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
             let stored = replica.store.find(base), !stored.isTombstone, !stored.isStub,
-            !stored.isWitness,
             stored.valueLength <= value.count * ValueDelta.maxBaseRatio,
             let base = replica.store.original(of: stored)
         else { return nil }
@@ -973,7 +971,7 @@ package struct WritePath: ~Copyable {
         // write's version here.
         let current: Record? =
             switch outcome {
-            case .value(let record), .witness(let record): record
+            case .value(let record): record
             case .tombstone(let version): .tombstone(write.key, version)
             default: nil
             }

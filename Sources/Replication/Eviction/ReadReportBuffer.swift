@@ -112,12 +112,9 @@ extension LocalReplica {
         context.readReports.send(context)
     }
 
-    /// Counts a read on this replica. A witness that has become popular will get its value back.
+    /// Counts a read on this replica.
     @inline(__always)
-    func recordRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash) {
-        guard store.read(key, hash)?.isWitness == true, store.isPopular(key, hash) else { return }
-        witnessRole.recordPopular(key)
-    }
+    func recordRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash) { _ = store.read(key, hash) }
 
     /// Counts a client's read that has found a value. A collection's root stands for its chunks.
     package func countRead(of key: GrepvineKey, _ context: NodeContext) {

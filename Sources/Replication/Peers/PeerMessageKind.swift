@@ -54,12 +54,6 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case readReport = 126
     /// Asks an owner to evict for the sender.
     case roomRequest = 127
-    /// Requests the values of the sender's witnesses.
-    case valueRequest = 131
-    case valueReply = 132
-    /// Asks a holder whether it is up to date, before the sender demotes its latest values.
-    case holderProbe = 133
-    case holderProbeReply = 134
     /// Notifies an owner that it may have missed writes.
     case behind = 66
     /// Requests a member's wall-clock time and cluster time, and an extension of the
@@ -121,7 +115,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case journalInspectReply = 108
     /// Keeps a peer's journal active.
     case journalActivation = 109
-    /// Requests the end of an owner's journal, and the evidence that can make it a witness.
+    /// Requests the end of an owner's journal, and the evidence that can make it complete.
     case journalProbe = 118
     case journalProbeReply = 119
     /// Requests one of the reports that make up the status of a member.

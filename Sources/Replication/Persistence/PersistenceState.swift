@@ -64,6 +64,7 @@ extension PersistenceState {
             }
             loaded.formUnion(outcome)
         }
+        store.removeVersions(before: loaded.valueless)
         let checkpoint = persisted.checkpoint
         isIntact = persisted.isIntact && loaded.corrupt.isEmpty
         metadataSequence = max(

@@ -120,7 +120,7 @@ struct DeadElementSweep {
 
     /// Reads a value without delaying its eviction; nil if it is missing or corrupt.
     private mutating func read(_ key: GrepvineKey, _ replica: LocalReplica) -> StoredValue? {
-        guard let stored = replica.store.find(key), !stored.isWitness else { return nil }
+        guard let stored = replica.store.find(key) else { return nil }
         // Even the largest root leaves something for the work on its chunks.
         budget -= min(stored.originalSize, Self.bytesPerStep / 2)
         budget -= stored.isStub ? Self.cost.diskRead : 0

@@ -193,7 +193,6 @@ package struct DirectClientHandler {
         _ state: ReplicaReadReply.State, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard state != .witness else { return }
         context.countRequest(for: key)
         guard state == .value else { return replica.countMiss(hash, context) }
         context.metrics.reads.hits += 1

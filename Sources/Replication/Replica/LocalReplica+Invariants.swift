@@ -71,10 +71,10 @@ extension LocalReplica {
         write.record.withUnsafeBytes { bytes in
             let sent = RecordView(start: bytes.baseAddress!)
             // Read repair can send the tombstone of a value that has not been swept here yet.
-            guard !sent.isTombstone, !sent.isWitness,
+            guard !sent.isTombstone,
                 let stored = store.find(sent.key, store.hash(of: sent)),
                 stored.version == sent.version, !stored.isTombstone, !stored.isStub,
-                !stored.isCompressed, !stored.isWitness
+                !stored.isCompressed
             else { return }
             invariant(
                 stored.value.elementsEqual(sent.value), rule: "V2",

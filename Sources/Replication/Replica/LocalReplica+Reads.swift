@@ -2,31 +2,9 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The owner from which a read expects its value.
-enum ValueSource {
-    /// This node if it is an owner, and otherwise the one that answers soonest.
-    case nearest
-    /// The partition's holder. The length is known if this node has the value's witness.
-    case holder(length: Int?)
-
-    var knownLength: Int? { if case .holder(let length) = self { length } else { nil } }
-}
-
 extension LocalReplica {
-    /// A node that is not an owner concludes from its own witnesses that the cache is full.
-    @inline(__always)
-    func valueSource(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, for access: StringAccess = .value,
-        _ context: NodeContext
-    ) -> ValueSource {
-        guard store.hasWitnesses else { return .nearest }
-        guard context.isOwner(of: hash.partition) else { return .holder(length: nil) }
-        guard access != .header else { return .nearest }
-        return store.witness(of: key, hash).map { .holder(length: $0.valueLength) } ?? .nearest
-    }
-
     /// Returns the outcome that a read of the key has if a quorum agrees with this replica; nil if
-    /// this replica does not count towards a quorum, or lacks the value.
+    /// this replica does not count towards a quorum.
     ///
     /// - Parameter withValue: If false, an empty string stands in for the value.
     func localCopy(
@@ -42,10 +20,8 @@ extension LocalReplica {
             case .tombstone: return .tombstone(reply.version)
             case .expired: return .expired(reply.version)
             case .evicted: return .evicted(reply.version)
-            case .value, .witness:
-                guard let record, record.isLive(at: context.now.wall),
-                    !(record.isWitness && withValue)
-                else { return nil }
+            case .value:
+                guard let record, record.isLive(at: context.now.wall) else { return nil }
                 return .value(
                     Record(
                         key: key, version: reply.version, expiry: record.expiry,

@@ -12,7 +12,7 @@ extension LocalReplica {
         _ context: NodeContext
     ) -> WriteCoordinator.Reply? {
         guard let (message, bytes) = WriteMessage.decode(body),
-            let record = RecordView.validated(bytes, checkingCRC: false, isCopy: !isFromClient)
+            let record = RecordView.validated(bytes, checkingCRC: false)
         else { return nil }
         if isFromClient, record.isReserved {
             return .refused(.badRequest)
@@ -58,7 +58,7 @@ extension LocalReplica {
         let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         var reply = readReply(key, record, partition, context)
         if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
-        guard wantsValue || reply.state == .witness, let record, reply.isStoredRecord else {
+        guard wantsValue, let record, reply.isStoredRecord else {
             return (ReadReplyMessage(reply).encoded(), reply)
         }
         return (ReadReplyMessage.encoded(reply, with: record.encoded), reply)
@@ -117,7 +117,7 @@ extension LocalReplica {
             } else if record.isExpired(at: context.now.wall) {
                 .expired
             } else {
-                record.isWitness ? .witness : .value
+                .value
             }
         return ReplicaReadReply(version: record.version, state: state, isRecovering: isRecovering)
     }
@@ -133,12 +133,10 @@ extension LocalReplica {
         if let record, record.isLive(at: context.now.wall), context.time.isKnown,
             partitions.countsForQuorum(partition), !promises.hasProvisionalKeys
         {
-            return (record.version, record.isWitness ? .witness : .value)
+            return (record.version, .value)
         }
         let reply = readReply(key, record, partition, context)
-        guard !reply.isRecovering, reply.state != .expired, reply.state != .witness else {
-            return nil
-        }
+        guard !reply.isRecovering, reply.state != .expired else { return nil }
         return (reply.version, reply.state)
     }
 
@@ -158,18 +156,11 @@ extension LocalReplica {
         }
     }
 
-    /// Returns a copy of the key's record, loading its value from disk if necessary; nil for a
-    /// witness.
+    /// Returns a copy of the key's record, loading its value from disk if necessary.
     func loadRecord(_ key: GrepvineKey, _ partition: Partition, _ context: NodeContext) -> Record? {
         key.bytes.withUnsafeBytes { bytes in
-            load(bytes, store.hash(of: bytes, partition: partition), context)
-                .flatMap { $0.isWitness ? nil : $0.record }
+            load(bytes, store.hash(of: bytes, partition: partition), context)?.record
         }
-    }
-
-    /// Like `loadRecord`, but also returns a witness.
-    func loadRecordOrWitness(_ key: GrepvineKey, _ context: NodeContext) -> Record? {
-        key.bytes.withUnsafeBytes { load($0, store.hash(of: key), context)?.record }
     }
 
     /// Appends the key's version or record to a batched reply and returns its state. Returns nil
@@ -192,7 +183,6 @@ extension LocalReplica {
         }
         let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
-        if wantsValue, reply.state == .witness { return nil }
         assertMayVote(on: hash.partition)
         if wantsValue, reply.state == .value, let record {
             guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
@@ -226,7 +216,7 @@ extension LocalReplica {
     /// Reads a key if the consistency level needs no other owner. The returned record is valid
     /// until the next read or mutation of the store.
     ///
-    /// - Parameter access: For `header`, a large string may be compressed or a witness.
+    /// - Parameter access: For `header`, a large string may be compressed.
     package func readLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
         level: GrepvineConsistency?, access: StringAccess = .value, isCounted: Bool,
@@ -248,7 +238,6 @@ extension LocalReplica {
             countMiss(hash, context)
             return .absent
         }
-        guard !record.isWitness || access == .header else { return .needsCoordinator }
         context.countRequest(for: key)
         context.metrics.reads.hits += 1
         if isCounted { countRead(of: key, hash, context) }

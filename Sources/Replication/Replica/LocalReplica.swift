@@ -25,7 +25,6 @@ package final class LocalReplica {
     package var deferredReads = DeferredReads()
     package var partitions = PartitionStates()
     package var moves = LocalMoves()
-    var witnessRole = WitnessRole()
     package var pinnedChunks = PinnedCollectionChunks()
     /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
     /// the proposer fails (rule C6).
@@ -156,7 +155,7 @@ extension LocalReplica {
             Self.corruptValue(&record)
         }
         return record.withUnsafeBytes { bytes in
-            guard let view = RecordView.validated(bytes, checkingCRC: false, isCopy: true) else {
+            guard let view = RecordView.validated(bytes, checkingCRC: false) else {
                 return .refused(.badRequest)
             }
             // Apply the same clock skew check as the other owners do (rule V3).
@@ -914,9 +913,6 @@ extension LocalReplica {
 
     package func beginMaintenance(_ context: NodeContext) {
         evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
-        let isCurrent = isInSync && !evictionRole.lacksReads(at: context.now.instant)
-        witnessRole.update(isCurrent: isCurrent, store, context)
-        store.restrictDemotion(to: witnessRole.offered)
         store.use(hugePages: !moves.isUnderLoad)
         maintenance.beginCycle(&store, context)
         searchDemand.tick(at: context.now.instant)
@@ -973,7 +969,7 @@ extension LocalReplica {
     func takeChangedCollections() -> [GrepvineKey] { store.takeChangedCollections() }
 }
 
-/// Eviction and witnesses. An owner that evicts notifies the others (rule E1). Following a notice is
+/// Eviction. An owner that evicts notifies the others (rule E1). Following a notice is
 /// always safe, because a replica remembers the versions that it has evicted.
 extension LocalReplica {
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
@@ -1084,30 +1080,6 @@ extension LocalReplica {
 
     func forgetEvictions(of partition: Partition) {
         store.resetEvictionHistory(of: partition)
-    }
-
-    func allowDemotion(in partitions: PartitionSet, upTo mark: DemotionMark) {
-        store.allowDemotion(in: partitions, upTo: mark)
-    }
-
-    /// Stores another owner's value in place of its witness. Returns false if there is no room.
-    func restoreValue(_ value: RecordView, _ context: NodeContext) -> Bool {
-        let hash = store.hash(of: value)
-        guard store.witness(of: value.key, hash)?.version == value.version else { return true }
-        guard store.restore(value, hash: hash) else {
-            evictionRole.recordOverflow(of: hash.partition)
-            return false
-        }
-        context.metrics.restoredValues += 1
-        return true
-    }
-
-    /// Evicts a witness whose value no owner has, and notifies the other owners.
-    func evictWitness(_ key: GrepvineKey, _ version: GrepvineVersion, _ context: NodeContext) {
-        invariant(
-            context.isHolder(of: Partition(of: key)), rule: "E6",
-            "only the holder evicts a witness for lack of its value")
-        if store.evictWitness(key, version) { context.metrics.lostValues += 1 }
     }
 }
 
@@ -1362,7 +1334,6 @@ extension NodeConfiguration {
         }
         settings.compression = limits.valueCompression.mode
         if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
-        if let length = limits.minWitnessLength { settings.minWitnessLength = length }
         var store = RecordStore(configuration: settings)
         if let topology { store.setDigestSecret(topology.settings.digestSecret) }
         // Eviction affects the other owners, so it waits until their settings are known.

@@ -181,8 +181,7 @@ package struct PeerBatchHandler {
             }
             let hash = replica.store.hash(
                 of: item.baseKey, partition: Slot(of: item.baseKey.bytes).partition)
-            guard let base = replica.load(item.baseKey, hash, context), !base.isWitness,
-                item.isBased(on: base)
+            guard let base = replica.load(item.baseKey, hash, context), item.isBased(on: base)
             else {
                 _ = context.send(.deltaBaseMissing, id, to: peer)
                 continue

@@ -63,7 +63,7 @@ extension LocalReplica {
         var remaining = bytes
         var merged = RepairMergeResult()
         while !remaining.isEmpty {
-            guard let record = RecordView.validated(remaining, checkingCRC: false, isCopy: true),
+            guard let record = RecordView.validated(remaining, checkingCRC: false),
                 accepts(record.partition), stores(record.partition, context)
             else { return nil }
             if collectingKeyHashes {

@@ -182,33 +182,6 @@ package struct PerKeySequencer: ~Copyable {
         }
     }
 
-    /// Returns the commands that `take` has dequeued to the front of their queue.
-    mutating func putBack(
-        _ commands: [(AtomicCommand, RequestID)], on key: GrepvineKey, _ queueID: UInt64,
-        deadline: Instant
-    ) {
-        let requests = commands.map { command, id in
-            var id = id
-            id.keyOrderTicket = queueID
-            return QueuedRequest(
-                request: .atomic(key, command), id: id, command: nil, deadline: deadline,
-                hasClientDeadline: false)
-        }
-        bytes += requests.reduce(0) { $0 + $1.request.valueBytes }
-        let later = queues[queueID]?.waiting ?? []
-        queues[queueID, default: RequestQueue()].waiting = requests[...] + later
-    }
-
-    /// Notes that the request in flight has waited in vain for the holder of its value. The requests
-    /// behind it get a new deadline, because they may not need the value.
-    mutating func recordHolderTimeout(_ queueID: UInt64, renewing deadline: Instant) {
-        guard var queue = queues.removeValue(forKey: queueID) else { return }
-        for index in queue.waiting.indices where !queue.waiting[index].hasClientDeadline {
-            queue.waiting[index].deadline = deadline
-        }
-        queues[queueID] = queue
-    }
-
     package static let maxBatchCount = 255
     private static let maxBatchBytes = 1 << 20
 
@@ -222,7 +195,7 @@ extension Request {
     /// The key by which this request is ordered; nil unless it reads or writes a single key.
     package var orderedKey: GrepvineKey? {
         switch self {
-        case .trackedGet(let key, _, _): key
+        case .trackedGet(let key, _): key
         case .get(let key, _, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _, _),
             .expire(let key, _, _), .atomic(let key, _):
             key
@@ -230,7 +203,7 @@ extension Request {
         }
     }
 
-    /// Whether this is a plain read that may miss, a set or a delete, and is at QUORUM.
+    /// Whether this is a plain read, a set or a delete, and is at QUORUM.
     package func isAtQuorum(_ configuration: borrowing NodeConfiguration) -> Bool {
         switch self {
         case .get(_, let level, _, .value): level ?? configuration.readConsistency == .quorum

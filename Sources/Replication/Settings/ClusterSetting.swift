@@ -35,9 +35,6 @@ package struct ClusterSetting: Sendable {
             $0.contains(.noeviction)
                 ? .noeviction : $0.contains(.volatileS3fifo) ? .volatileS3fifo : .s3fifo
         },
-        ClusterSetting("witnesses", "witnesses", \.limits.usesWitnesses, .onOrOff) {
-            !$0.contains(false)
-        },
         ClusterSetting(
             "read-consistency", "read.consistency", \.readConsistency, .consistency, strongest),
         ClusterSetting(

@@ -155,10 +155,6 @@ public struct NodeConfiguration: Sendable {
         case recoveringVotes
         /// A node does not tell the other owners which keys clients have read (violates E2).
         case unreportedReads
-        /// A read takes a value whose holder cannot be reached for evicted (violates E6).
-        case silenceAsLoss
-        /// A move does not wait until the partition's holder has all values (violates E5).
-        case abandonedValues
         /// An owner runs a search although it lacks a version that the client has seen (violates
         /// G4).
         case staleSearches
@@ -290,11 +286,6 @@ public struct NodeLimits: Sendable {
     package var maxRetainedBytes: Int?
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
-    /// Whether a full cache keeps large values that are not popular on one owner only
-    /// (`witnesses`). It applies under `s3fifo`, if no member has a data directory. Default: true.
-    public var usesWitnesses = true
-    /// Overrides `StoreConfiguration.minWitnessLength`, for tests with little data.
-    package var minWitnessLength: Int?
     /// When this node compresses its values (`value-compression`). Members may differ in it.
     public var valueCompression = NodeValueCompression.auto
     /// Overrides `StoreConfiguration.minCompressionBytes`, for tests with little data.

@@ -4,8 +4,7 @@ package import GrepvineDistCore
 package struct MemberReport: Equatable, WireStruct {
     package static let layout = WireLayout(
         Self.init, \.settings, \.isInSync, \.knowsNonEvictingMember, \.marker, \.startedFrom,
-        \.flagValues, \.isDiskFull, \.isOutOfDescriptors, \.hasSpilledValues, \.lacksReads,
-        \.heldPartitions)
+        \.flagValues, \.isDiskFull, \.isOutOfDescriptors, \.hasSpilledValues, \.lacksReads)
 
     var settings: MemberSettings
     /// Whether the node has a topology and all its partitions count towards quorums.
@@ -24,8 +23,6 @@ package struct MemberReport: Equatable, WireStruct {
     var hasSpilledValues = false
     /// Whether the node was absent, and does not know yet which keys are in use (rule E2).
     var lacksReads = false
-    /// The partitions whose values the other owners may leave to the node (rule E3).
-    var heldPartitions = PartitionSet()
 
     package var isValid: Bool {
         guard let flagValues else { return true }

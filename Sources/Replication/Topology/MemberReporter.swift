@@ -19,8 +19,7 @@ package struct MemberReporter {
             isDiskFull: context.metrics.disk?.fullReason != nil,
             isOutOfDescriptors: context.metrics.disk?.isOutOfDescriptors == true,
             hasSpilledValues: replica.store.hasColdValues,
-            lacksReads: replica.evictionRole.lacksReads(at: context.now.instant),
-            heldPartitions: replica.witnessRole.held)
+            lacksReads: replica.evictionRole.lacksReads(at: context.now.instant))
     }
 
     package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {

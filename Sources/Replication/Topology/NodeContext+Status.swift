@@ -166,7 +166,5 @@ extension NodeHealth {
         storedBytes = statistics.storedBytes
         originalBytes = statistics.originalBytes
         indexedBytes = statistics.searchIndexedBytes
-        witnesses = statistics.witnesses
-        witnessedBytes = statistics.witnessedBytes
     }
 }

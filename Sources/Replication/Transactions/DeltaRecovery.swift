@@ -46,7 +46,7 @@ struct DeltaRecovery {
             case .failed: continue
             // The replica's copy of the base is damaged.
             case .value(let found) where found.version == delta.baseVersion: continue
-            case .value(let found), .witness(let found): record = found
+            case .value(let found): record = found
             case .tombstone(let version), .expired(let version):
                 record = .tombstone(target.key, version)
                 if version == delta.baseVersion { isBaseRemoved = true }

@@ -167,7 +167,7 @@ package struct PromiseResolver {
             recoveries[transaction]?.unwritten = part?.records[...] ?? []
             recoveries[transaction]?.hasFailed = part == nil
         case .failed: recoveries[transaction]?.hasFailed = true
-        case .absent, .tombstone, .expired, .evicted, .witness: break
+        case .absent, .tombstone, .expired, .evicted: break
         }
         continueRecovery(of: transaction, context, replica)
     }

@@ -53,7 +53,7 @@ extension AtomicCommand {
         }
         _ = transaction.keep(reply)
         guard !transaction.isIncomplete, transaction.messages.isEmpty,
-            transaction.assumedKeys.isEmpty, transaction.missedKeys.isEmpty,
+            transaction.assumedKeys.isEmpty,
             transaction.meter.exceeded == nil
         else { return declined }
         if value != nil, transaction.entries[0].isTouched { replica.countRead(of: key, context) }

@@ -60,22 +60,7 @@ extension Transaction {
         }
     }
 
-    /// Whether a script has the name of a write command as a string literal. It might then have
-    /// written if it had found a value, as one that releases or renews a lock does.
-    var hasScriptThatMayWrite: Bool {
-        var texts = scripts.values.map { $0[...] }
-        switch body {
-        case .script(let text, _): texts.append(text[...])
-        case .commands(let commands):
-            texts += commands.filter { $0.scriptInputs != nil }.map { Array($0[1])[...] }
-        case .command: break
-        }
-        let pieces = texts.lazy.flatMap { text in text.split { "'\"".utf8.contains($0) } }
-        return !isReadOnly
-            && pieces.contains { AtomicCommand([Array($0)]).definition?.isWrite == true }
-    }
-
-    /// Whether the witness of each string is enough for all commands.
+    /// Whether the header of each string is enough for all commands.
     var readsOnlyHeaders: Bool {
         switch body {
         case .commands(let commands): commands.allSatisfy { $0.definition?.stringAccess == .header }

@@ -101,8 +101,6 @@ struct TransactionAttempt: Sendable {
             size = record.value.count
             isKept = !isBlind || record.contentType.isChunked
             value = isKept ? StoredValue(record) : StoredValue([])
-        } else if case .witness(let record) = outcome {
-            value = StoredValue(record)
         }
         bytesRead += size
         guard !InternalKey.contains(key.bytes) else {
@@ -118,9 +116,7 @@ struct TransactionAttempt: Sendable {
         slots[index].value = value
         slots[index].version = outcome.comparedVersion
         if !isKept { slots[index].skippedSize = size }
-        // Without its base, a commit record could not be completed while the holder is away.
         if case .value(let record) = outcome, size >= context.limits.minDeltaSize,
-            !record.contentType.isString || context.keepsAllCopies,
             deltaBases < Self.maxDeltas,
             intents != nil, !isBlind, !context.isSoleOwner
         {

@@ -345,7 +345,6 @@ package struct TransactionCoordinator: ~Copyable {
         run.attempt.group.truncate(to: execution.replies.count - 1)
         if let old = run.attempt.provisional, run.isLong { context.perform(.discard(old)) }
         run.attempt.provisional = execution.provisional
-        if let key = execution.neededValue { return waitForHolder(of: key, run, context, replica) }
         // A script may have looped only because this node has no copy of a key.
         if let limit = execution.meter.exceeded,
             limit != .time || execution.assumedPartitions.allSatisfy({ context.isOwner(of: $0) })
@@ -387,18 +386,6 @@ package struct TransactionCoordinator: ~Copyable {
         }
         run.stage = .validating(.init(remaining: run.attempt.slots.map(\.key)[...]))
         advance(run, context, replica)
-    }
-
-    /// Ends a transaction that needs a value whose holder cannot be reached. It starts again later,
-    /// and has neither locks nor a place in the queue meanwhile (rule E6).
-    private mutating func waitForHolder(
-        of key: GrepvineKey, _ run: RunningTransaction, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) {
-        cancel(run, context, replica)
-        var transaction = run.transaction
-        transaction.holderDeadline = transaction.holderDeadline ?? run.deadline
-        context.emit(.holderMissed(.transaction(transaction, run.request), key))
     }
 
     /// Runs the transaction again once all subscribers of its messages have been counted.
@@ -1159,7 +1146,7 @@ extension RunningTransaction {
             && !(transaction.blockTimeout != nil && transaction.onlyReads)
     }
 
-    /// Whether witnesses are enough for the transaction and for all that may join its group.
+    /// Whether the headers of strings are enough for the transaction and for all that may join its group.
     fileprivate func readsOnlyHeaders(_ context: NodeContext) -> Bool {
         (!takesLocks || context.isSoleOwner) && transaction.tracking == .none
             && members.allSatisfy(\.transaction.readsOnlyHeaders)

@@ -76,27 +76,11 @@ package struct TransactionTask: Sendable {
                 earlier, assumedKeys: [], values, of: attempt, countsReads: countsReads)
         }
         var followers = attempt.group.followers[...]
-        /// The first key whose witness this run treats as a miss.
-        var missedKey: GrepvineKey?
         while true {
             let result = perform(
                 with: followers, on: values, engine, clock: clock, localValue: localValue)
             let working = result.context
             let count = result.replies.count
-            if count > 1, !working.missedKeys.isEmpty {
-                followers = []
-                continue
-            }
-            missedKey = missedKey ?? working.missedKeys.first
-            if let missedKey, working.hasCalledWrite || transaction.waitsForHolder {
-                return TransactionExecution(result, needing: missedKey)
-            }
-            // All commands must agree that a key is missing, also those before the miss.
-            guard working.missedKeys.isEmpty || working.meter.exceeded != nil else {
-                for key in working.missedKeys { values.set(key, to: nil) }
-                followers = []
-                continue
-            }
             guard count > 1, working.isIncomplete || working.meter.exceeded != nil else {
                 return TransactionExecution(
                     result, assumedKeys: working.assumedKeys, values, of: attempt,
@@ -154,13 +138,6 @@ package struct TransactionTask: Sendable {
     }
 }
 
-extension Transaction {
-    /// Whether even a run that only reads must not treat a witness as a miss.
-    fileprivate var waitsForHolder: Bool {
-        requiresValues || !watched.isEmpty || hasScriptThatMayWrite
-    }
-}
-
 /// The state in which a run has ended. It is a class to keep `TransactionAttempt` small.
 final class TransactionRunResult: Sendable {
     let replies: [CommandReply]
@@ -203,19 +180,6 @@ package struct TransactionExecution: Sendable {
     var writes: TransactionWrites?
     /// The existing keys that a complete run has read, if eviction counts them.
     private(set) var touchedKeys: [GrepvineKey] = []
-    /// A key without whose value the transaction must not go on, although it has only the witness.
-    private(set) var neededValue: GrepvineKey?
-
-    /// Creates the result of a run that must wait for the holder of a key (rule E6).
-    fileprivate init(_ ended: TransactionRunResult, needing key: GrepvineKey) {
-        replies = ended.replies
-        meter = ended.context.meter
-        messages = []
-        rewrittenCommand = nil
-        chunkBytes = 0
-        neededValue = key
-        isComplete = false
-    }
 
     fileprivate init(
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
@@ -305,7 +269,6 @@ struct TransactionWrites: Sendable {
             }
             let old = attempt.slots[position].value
             let skippedSize = attempt.slots[position].skippedSize
-            invariant(value?.isWitness != true, rule: "E6", "a transaction writes no witness")
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
             let record = Record(key, split?.value ?? value, ballot)
             records.append(record)

@@ -101,8 +101,8 @@ package struct ChangeMatchTask: Sendable {
     /// Whether further documents belong in another task.
     package var isFull: Bool { bytes >= Self.maxBytes || documents.count >= Self.maxDocuments }
 
-    /// Adds the current record of a changed key, unless it is deleted, expired or internal. It
-    /// must not be a witness, and the store must not change between the calls for one task.
+    /// Adds the current record of a changed key, unless it is deleted, expired or internal. The
+    /// store must not change between the calls for one task.
     ///
     /// - Parameter position: The number by which outcomes refer to the document, such as its
     ///   position in the journal. It must ascend from call to call.

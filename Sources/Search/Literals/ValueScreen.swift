@@ -63,7 +63,6 @@ package enum FirstMatch: Equatable {
 
     /// Returns the start of the first record among `offsets` that is not a string in place, or
     /// whose stored bytes may match. Otherwise returns the start of the next record after them.
-    /// A witness is treated as a string of its few stored bytes, since it never matches.
     ///
     /// - Parameters:
     ///   - memo: If given, a record's forms plus one must be noted there, and be `decidedForms`.

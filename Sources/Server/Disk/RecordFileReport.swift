@@ -54,7 +54,7 @@ package struct RecordFileReport: Sendable {
                 continue
             }
             if record.isTombstone { tombstones += 1 } else { values += 1 }
-            if record.contentType.isInternal || record.isCompressed || record.isWitness {
+            if record.contentType.isInternal || record.isCompressed || record.lacksValue {
                 internalValues += 1
             }
             latest = max(latest, record.clock)

@@ -279,11 +279,7 @@ extension GrepvineServer {
             if failure.code == .timedOut {
                 failure.message += node.rebalanceObstacles.map { "; \($0)" }.joined()
             }
-            var isUsual = node.isStopping && failure.code == .badRequest
-            if node.isStopping, node.store.hasWitnesses, !isUsual || !node.context.usesWitnesses {
-                isUsual = false
-                failure.message += "; the values that only this node has are lost"
-            }
+            let isUsual = node.isStopping && failure.code == .badRequest
             logEvent(
                 isUsual ? .info : .warning, isUsual ? "leave-skipped" : "leave-failed",
                 ["reason": .text(failure.message)])

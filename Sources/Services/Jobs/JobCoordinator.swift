@@ -52,8 +52,6 @@ package struct JobCoordinator {
     /// Whether clients have sent requests since the previous periodic check.
     private var isYielding = false
     private var clientRequestsAtLastTick: UInt64 = 0
-    /// Whether this node had witnesses at that check.
-    private var hasWitnesses = false
 
     package init() {}
 
@@ -588,7 +586,6 @@ extension JobCoordinator {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         isYielding = context.metrics.requests != clientRequestsAtLastTick
         clientRequestsAtLastTick = context.metrics.requests
-        hasWitnesses = replica.store.hasWitnesses
         startupEnd = startupEnd ?? context.operationDeadline
         guard let version = replica.store.find(JobIndex.key)?.version,
             version != seenIndexVersion
@@ -848,8 +845,7 @@ extension JobCoordinator {
     ) {
         let lease = attempt.lease
         let start = context.now.instant
-        let holders = hasWitnesses && transition != .complete ? silentOwners(attempt, context) : []
-        let progress = attempt.takeProgress(for: transition, absentHolders: holders)
+        let progress = attempt.takeProgress(for: transition)
         attempt.isReporting = true
         attempt.nextReport = start + PartAttempt.reportInterval
         if transition != .checkpoint { attempt.end(with: transition) }
@@ -867,14 +863,6 @@ extension JobCoordinator {
                 if failure.code == .unknownJob { jobs.attempt?.end(with: .release) }
             }
         }
-    }
-
-    /// The names of the owners of the attempt's partitions that do not respond. Among witnesses,
-    /// a search at QUORUM needs them all, because any may have the only copy of a value (rule G6).
-    private func silentOwners(_ attempt: PartAttempt, _ context: NodeContext) -> [String] {
-        guard let topology = context.topology else { return [] }
-        let owners = Set(attempt.partitions.flatMap(topology.establishedOwners))
-        return owners.sorted().filter(context.isSilent).map(context.name)
     }
 
     /// Ends the attempt after its last report. If that has failed, the part is claimed again.

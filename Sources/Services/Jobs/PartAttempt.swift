@@ -115,14 +115,11 @@ struct PartAttempt {
     mutating func end(with transition: Job.Transition) { ending = ending ?? transition }
 
     /// Returns the progress for a report, and forgets the errors in it.
-    mutating func takeProgress(for transition: Job.Transition, absentHolders: [String])
-        -> JobProgress
-    {
+    mutating func takeProgress(for transition: Job.Transition) -> JobProgress {
         // A release is delayed only if it has an error, and a checkpoint may have taken the last.
         if transition == .release, errors.isEmpty, let failure {
             errors = [JobError(code: failure.code.rawValue, message: failure.cause, count: 0)]
         }
-        if !absentHolders.isEmpty { errors.append(JobError(absentHolders: absentHolders)) }
         defer { errors = [] }
         return JobProgress(counts: counts, errors: errors)
     }

@@ -246,7 +246,6 @@ extension ClusterView {
         var draft = TopologyDraft(topology)
         draft.settings = nextSettings
         draft.settings.values[name] = value
-        if leavesS3FIFO(draft.settings) { try requireAllCopies() }
         return draft.build()
     }
 
@@ -314,58 +313,6 @@ extension ClusterView {
 
     private static func invalid(_ text: String, _ name: String, expected: String) -> GrepvineError {
         refusal("invalid value \"\(text.prefix(64))\" for \(name); expected \(expected)")
-    }
-}
-
-/// Keeps witnesses from outlasting `s3fifo`, because no other policy can make room for their values
-/// (docs/design/witnesses.md).
-extension ClusterView {
-    /// Whether the setting `witnesses` is on.
-    var allowsWitnesses: Bool { nextSettings.values["witnesses"] == "on" }
-
-    /// Whether the members must have stopped demoting values before these settings may follow.
-    func needsWitnessesOff(before settings: ClusterSettings) -> Bool {
-        leavesS3FIFO(settings) && canHaveWitnesses
-    }
-
-    /// Whether every member has reported that it applies the current settings, and has no witness.
-    var hasConfirmedAllCopies: Bool { topology.members.allSatisfy { hasConfirmedCopies($0.id) } }
-
-    /// Adds `witnesses on` to the next topology, or to the current one for nil.
-    func turningWitnessesOn(in next: Topology?) -> Topology {
-        var draft = TopologyDraft(topology)
-        draft.settings = next?.settings ?? nextSettings
-        draft.settings.values["witnesses"] = "on"
-        return draft.build()
-    }
-
-    private var canHaveWitnesses: Bool {
-        mayBeDiskless && topology.replicas > 1 && topology.members.count > 1
-    }
-
-    private func leavesS3FIFO(_ settings: ClusterSettings) -> Bool {
-        let s3fifo = NodeEviction.s3fifo.rawValue
-        return nextSettings.values["eviction"] == s3fifo && settings.values["eviction"] != s3fifo
-    }
-
-    private func hasConfirmedCopies(_ member: NodeID) -> Bool {
-        guard !allowsWitnesses, let report = reports[member] else { return false }
-        return report.settingsVersion == topology.settings.version && report.witnessed.isEmpty
-    }
-
-    private func requireAllCopies() throws(GrepvineError) {
-        let members = topology.members.map(\.id)
-        let unknown = members.filter { !reachable.contains($0) && !hasConfirmedCopies($0) }
-        guard unknown.isEmpty || !canHaveWitnesses else {
-            throw Self.refusal(
-                "\(names(of: unknown)) is unreachable, so some values may have only one copy;"
-                    + " restart or remove it first", .unavailable)
-        }
-        guard members.contains(where: { reports[$0]?.witnessed.isEmpty == false }) else { return }
-        let advice = allowsWitnesses ? "run grepvine config set witnesses off, and " : ""
-        throw Self.refusal(
-            "some values have only one copy, and only s3fifo can make room for the others;"
-                + " \(advice)wait until grepvine status no longer shows \"one copy\"", .conflict)
     }
 }
 

@@ -25,22 +25,17 @@ package struct ClusterView {
     var flagValues: [NodeID: [String: String]] = [:]
     /// Whether the cluster is a cache that may lose any key.
     var isDisposable = false
-    /// Whether no member is known to have a data directory.
-    var mayBeDiskless = false
     /// Whether the members may remove others without a majority of the council.
     var mayBypassCouncil = false
     /// A timestamp above every version that the dead members have assigned.
     var resetLimit = HybridTimestamp(rawValue: 1)
-    var plantedBugs = PlantedBugs()
 
     init(_ topology: Topology) { self.topology = topology }
 
     init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: NodeContext) {
         self.topology = topology
         self.reports = reports
-        plantedBugs = context.configuration.plantedBugs
         isDisposable = context.areMembersDisposable
-        mayBeDiskless = !context.knowsMemberWithDisk
         mayBypassCouncil = isDisposable && context.configuration.rebalance.autoRemoveQuorum == .any
         let latest = max(context.clock.latest.wall, context.now.wall)
         resetLimit = HybridTimestamp(latest + .milliseconds(1)).partialLimit(round: topology.epoch)
@@ -217,24 +212,6 @@ extension ClusterView {
             return false
         }
         return isAvailable(move, of: partition, excluding: recovering)
-            && !mayHaveOnlyCopies(move.source, of: partition)
-    }
-
-    /// Whether an owner that gives up its replica may have values that the partition's holder has
-    /// yet to take over (rule E5).
-    private func mayHaveOnlyCopies(_ source: NodeID?, of partition: Partition) -> Bool {
-        let holder = topology.holder(of: partition)
-        invariant(holder != source, rule: "E5", "the holder of \(partition) gives up its replica")
-        guard let source, reachable.contains(source), reachable.contains(holder),
-            !plantedBugs.contains(.abandonedValues)
-        else {
-            return false
-        }
-        // The holder may have demoted values until it learned of the plan.
-        guard let report = reports[holder], report.epoch >= topology.plan?.epoch ?? 0 else {
-            return true
-        }
-        return report.witnessed.contains(partition)
     }
 
     /// Whether enough nodes are up for a joint quorum and for the catch-up.

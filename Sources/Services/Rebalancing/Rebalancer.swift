@@ -34,8 +34,6 @@ package struct Rebalancer {
         let deadline: Instant
         /// The last topology that was proposed for the change.
         var proposal: (epoch: UInt64, digest: UInt64)?
-        /// Whether `witnesses off` was proposed as the first step of a change of the policy.
-        var suspendsWitnesses = false
 
         var timeoutFailure: GrepvineError {
             let reason = "timed out waiting for the council to decide on the next topology"
@@ -43,11 +41,7 @@ package struct Rebalancer {
                 let text = reason + "; the change may still take effect"
                 return GrepvineError(.timedOut, text, isDefinite: false)
             }
-            guard suspendsWitnesses else { return ClusterView.refusal(reason, .timedOut) }
-            let text =
-                "timed out waiting for the members to confirm that every value has all its copies;"
-                + " the policy stays, and only witnesses off was proposed"
-            return GrepvineError(.timedOut, text, isDefinite: false)
+            return ClusterView.refusal(reason, .timedOut)
         }
     }
 
@@ -255,29 +249,17 @@ package struct Rebalancer {
     {
         while let first = changes.first {
             var response = Response.topology(view.topology)
-            let hasSuspendedWitnesses = first.suspendsWitnesses && !view.allowsWitnesses
             do throws(GrepvineError) {
-                var next = try first.change.topology(in: view)
+                let next = try first.change.topology(in: view)
                 // Once proposed, the change can only be decided or time out.
                 if first.proposal == nil, next?.epoch == view.topology.epoch + 1 {
                     try view.requireCouncilMajority()
                 }
-                // The cache may have become full since the members' last reports.
-                if let next, view.needsWitnessesOff(before: next.settings) {
-                    if view.allowsWitnesses {
-                        changes[0].suspendsWitnesses = true
-                        return try view.setting("witnesses", to: "off")
-                    }
-                    guard view.hasConfirmedAllCopies else { return nil }
-                }
-                if hasSuspendedWitnesses { next = view.turningWitnessesOn(in: next) }
                 if let next {
                     changes[0].proposal = (next.epoch, next.digest)
                     return next
                 }
             } catch {
-                // The members are restoring their copies, so the obstacle may soon be gone.
-                if hasSuspendedWitnesses { return nil }
                 // This node may not have seen the topology that was decided for its proposal.
                 let isDefinite = first.proposal.map { $0.epoch == view.topology.epoch } ?? true
                 let text = "the topology changed meanwhile; the change may have taken effect"

@@ -542,12 +542,6 @@ extension KeyTracker {
         let start = clients[id.session]?.reads.removeValue(forKey: id.number)
             .flatMap { context.now.instant - $0 <= Self.maxReadTime ? $0 : nil }
         let isRedis = clients[id.session]?.options != nil
-        // The read path has replied. No owner would report the return of the value, so a miss must
-        // not be cached.
-        if case .witness = outcome {
-            if isRedis { invalidate(key, for: id.session) }
-            return
-        }
         if case .failed(let failure) = outcome {
             context.metrics.readFailures += 1
             // The command for which the key was read may succeed nevertheless.
@@ -611,9 +605,7 @@ extension KeyTracker {
         }
         let written = Set(transaction.writes.map(\.key))
         for (read, value) in transaction.reads where !written.contains(read.key) {
-            // The reply may have a miss in place of a witness, and must then not be cached.
-            let start = value?.isWitness == true ? nil : now
-            hold(read, for: session, readAt: start, context, replica) { value }
+            hold(read, for: session, readAt: now, context, replica) { value }
         }
     }
 

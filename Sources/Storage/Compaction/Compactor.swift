@@ -189,8 +189,6 @@ final class Compactor {
             queue = .main
             slot.frequency = 1
         }
-        // Demotion empties the segments of new records, so a record there would soon move again.
-        if queue == .new, store.demoter.isEnabled, store.hasWitnesses { queue = .compressed }
         return move(record, slot, to: queue, mayUseReserve: true, in: &store)
     }
 

@@ -66,12 +66,6 @@ final class Compressor {
     /// Notes that a segment has moved to the main queue, where the worker compresses it.
     func didPromoteSegment() { searchedAt = 0 }
 
-    /// Notes that demotion has finished with a segment, so that its other values can be compressed.
-    func didDemoteSegment() {
-        searchedAt = 0
-        exhaustedAt = 0
-    }
-
     /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
     func nextJob(in store: inout RecordStore) -> CompressionJob? {
         searchedAt = store.segments.nextSerial
@@ -315,7 +309,7 @@ final class Compressor {
         var oldest: Int?
         for number in states.indices {
             guard !states[number].isCold, states[number].serial >= boundary, number != busy,
-                isDue(states[number]), !store.demoter.expectsDemotion(of: states[number], in: store)
+                isDue(states[number])
             else { continue }
             if let oldest, states[oldest].queuePosition <= states[number].queuePosition { continue }
             oldest = number

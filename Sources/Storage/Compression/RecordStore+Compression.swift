@@ -11,7 +11,7 @@ extension RecordStore {
 
     /// Whether values can be read without a dictionary and without the disk.
     package var holdsValuesInPlace: Bool {
-        dictionaries.all.isEmpty && !isCompressing && !hasColdValues && !hasWitnesses
+        dictionaries.all.isEmpty && !isCompressing && !hasColdValues
     }
 
     /// Whether a segment was sealed or promoted since the last call of `nextCompressionJob`.

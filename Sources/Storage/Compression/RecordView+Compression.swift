@@ -25,7 +25,7 @@ extension RecordView {
     var hasCompressibleType: Bool { !contentType.isInternal || contentType.isChunk }
 
     var isCompressible: Bool {
-        !lacksPlainValue && storedLength >= Self.minCompressibleLength
+        !isCompressed && storedLength >= Self.minCompressibleLength
             && storedLength <= Self.maxCompressibleLength && hasCompressibleType
     }
 

@@ -3,8 +3,7 @@ import GrepvineDistCore
 /// Eviction under memory pressure (rule E1, docs/design/deletion.md).
 ///
 /// The evictor scans segments in the order of S3-FIFO, and frees the records that have not been
-/// read. It first lets the `Demoter` give up copies. In a store that spills, it hands its victims
-/// to the `DiskTier` instead.
+/// read. In a store that spills, it hands its victims to the `DiskTier` instead.
 ///
 /// Any version would be accepted for an absent key, even one older than the evicted value. The
 /// `history` therefore keeps the timestamp of each evicted record. The store rejects writes up to
@@ -106,21 +105,12 @@ final class Evictor {
         guard mode != .paused else { return 0 }
         let initialBytes = store.lastingBytes
         var scanned = 0
-        var mayDemote = store.demoter.isEnabled && store.isEvicting
         while scanned < budget, store.needsRoom(for: size),
             initialBytes - store.lastingBytes < share, !notices.isFull
         {
-            // Expired values and further copies go first, because freeing them costs no key.
+            // Expired values go first, because freeing them costs no key.
             if scanned == 0 { store.expireUnlessIdle() }
             let isUrgent = store.isEvictionUrgent(for: size)
-            let liveBytes = store.liveBytes
-            if mayDemote, let groupBytes = store.demoter.step(in: &store) {
-                scanned += groupBytes
-                // An urgent write cannot wait for a long scan that frees nothing.
-                if !isUrgent || store.liveBytes < liveBytes { continue }
-            } else {
-                mayDemote = false
-            }
             guard store.evictionVictim != 0 || chooseVictim(in: store) else { break }
             let groupBytes =
                 mode == .spilling
@@ -221,8 +211,6 @@ final class Evictor {
         } else if !isUrgent {
             slot.frequency = 1
         }
-        if !isUrgent { slot.popularity /= 2 }
-        store.demoter.demoteIfAllowed(record, slot, to: .main, in: &store)
         return true
     }
 
@@ -402,8 +390,7 @@ final class Evictor {
     /// queue, or may be a lock or a counter, which clients use without reading it.
     func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash, storedKeys: Int) -> Bool {
         ghosts.readmit(hash, storedKeys: storedKeys)
-            || source.version.isReadModifyWrite
-                && source.witnessedLength ?? source.value.count <= Self.maxLockSize
+            || source.version.isReadModifyWrite && source.value.count <= Self.maxLockSize
     }
 
     /// Accounts for a new version of a key, which is appended to the small queue. A key of the main

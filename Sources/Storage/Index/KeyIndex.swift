@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// partition.
 ///
 /// A page is an array of cache lines with eight slots each, probed linearly from line to line. A
-/// slot holds a 16-bit fingerprint, two counts of reads and a `RecordAddress`. A full page grows
+/// slot holds a 16-bit fingerprint, a 2-bit frequency and a `RecordAddress`. A full page grows
 /// up to `pageLines` and then splits on the next hash bit, so an insertion costs at most one page
 /// and a copy of one partition's directory, regardless of the key count. Pages are never merged; a
 /// partition's pages are rebuilt when most of its keys have been removed.
@@ -175,7 +175,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         bytes = Self.emptyBytes
     }
 
-    /// Points a slot at a new record address, keeping its fingerprint and its counts.
+    /// Points a slot at a new record address, keeping its fingerprint and frequency.
     @inline(__always)
     static func move(_ slot: UnsafeMutablePointer<UInt64>, to address: RecordAddress) {
         slot.pointee = slot.pointee & ~RecordAddress.mask | address.bits
@@ -190,22 +190,8 @@ extension UnsafeMutablePointer<UInt64> {
         nonmutating set { pointee = pointee & ~(3 << 46) | UInt64(newValue) << 46 }
     }
 
-    /// A longer count of reads, up to 15, which each eviction scan halves.
     @inline(__always)
-    var popularity: Int {
-        get { Int(pointee >> 42 & 15) }
-        nonmutating set { pointee = pointee & ~(15 << 42) | UInt64(newValue) << 42 }
-    }
-
-    /// Whether every owner should have the value. The highest count survives one scan.
-    @inline(__always)
-    var isPopular: Bool { popularity >= 7 }
-
-    @inline(__always)
-    func countRead() {
-        if frequency < 3 { pointee += 1 << 46 }
-        if popularity < 15 { pointee += 1 << 42 }
-    }
+    func countRead() { if frequency < 3 { pointee += 1 << 46 } }
 
     /// Lets the record survive the next eviction scan.
     @inline(__always)

@@ -22,11 +22,9 @@ extension RecordStore {
         let compressesSmallQueue = Compressor.compressesSmallQueue(in: self)
         var best = (priority: 0, gain: 0, number: 0)
         for (number, state) in segments.states.enumerated() {
-            // A segment may await demotion, and so its compression, for as long as the store rests.
             let isLeaving =
                 state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
                 && (compressesSmallQueue || !state.isInSmallQueue)
-                && !demoter.expectsDemotion(of: state, in: self)
             let priority = state.isInSmallQueue ? 0 : 1
             let gain = isLeaving ? 0 : gain(of: state)
             if gain > 0, (priority, gain) > (best.priority, best.gain) {

@@ -1,14 +1,14 @@
-/// The 42-bit location of a record in the log: an 18-bit segment number, then a 24-bit offset in
+/// The 46-bit location of a record in the log: a 22-bit segment number, then a 24-bit offset in
 /// units of eight bytes. Segment 0 does not exist, so no address is zero.
 struct RecordAddress: Hashable {
     let bits: UInt64
 
-    static let mask: UInt64 = 1 << 42 - 1
-    static let maxSegments = 1 << 18
+    static let mask: UInt64 = 1 << 46 - 1
+    static let maxSegments = 1 << 22
 
     init(segment: Int, offset: Int) { bits = UInt64(segment) << 24 | UInt64(offset >> 3) }
 
-    /// Extracts the address from a key index slot, discarding the fingerprint and the counts.
+    /// Extracts the address from a key index slot, discarding the fingerprint and the frequency.
     @inline(__always)
     init(slot: UInt64) { bits = slot & Self.mask }
 

@@ -20,13 +20,12 @@ package struct RecordView {
     package var checksum: UInt32 { load(RecordLayout.checksum, as: UInt32.self) }
     package var keyLength: Int { Int(load(RecordLayout.keyLength, as: UInt16.self)) }
     var storedLength: Int { Int(load(RecordLayout.valueLength, as: UInt32.self)) }
-    /// The length of the value as it was written, also for a compressed record or a witness.
+    /// The length of the value as it was written, also for a compressed record.
     @inline(__always)
-    package var valueLength: Int { lacksPlainValue ? originalLength : storedLength }
+    package var valueLength: Int { isCompressed ? originalLength : storedLength }
 
-    /// Whether the stored value is a compression header and what follows it.
-    @inline(__always)
-    var lacksPlainValue: Bool { flags & (RecordLayout.isCompressed | RecordLayout.isWitness) != 0 }
+    /// Whether a log of 0.2.0 has only the key and version of a value, which another node held.
+    package var lacksValue: Bool { flags & RecordLayout.lacksValue != 0 }
 
     var flags: UInt16 { load(RecordLayout.flags, as: UInt16.self) }
 
@@ -41,7 +40,7 @@ package struct RecordView {
     /// Whether the record is a user's string, whose bytes follow at `valueStart`.
     @inline(__always)
     package var isUncompressedString: Bool {
-        flags & (RecordLayout.isTombstone | RecordLayout.isStub) == 0 && !lacksPlainValue
+        flags & (RecordLayout.isTombstone | RecordLayout.isStub) == 0 && !isCompressed
             && load(RecordLayout.contentType, as: UInt8.self) < Self.firstSpecialType
     }
 
@@ -101,11 +100,10 @@ package struct RecordView {
     }
 
     /// The value's bytes. If the value was spilled to disk, reading it blocks unless it is in the
-    /// page cache. The record must not be a witness, nor compressed: see
-    /// `RecordStore.original(of:)`.
+    /// page cache. The record must not be compressed: see `RecordStore.original(of:)`.
     @inline(__always)
     package var value: UnsafeRawBufferPointer {
-        precondition(!lacksPlainValue, "the value of a compressed record or a witness was read")
+        precondition(!isCompressed, "the value of a compressed record was read")
         return storedValue
     }
 
@@ -131,8 +129,7 @@ package struct RecordView {
 
     /// An owned copy of the record, which remains valid after the view's bytes are freed.
     package var record: Record {
-        if let witness { return record(with: witness) }
-        return Record(
+        Record(
             key: GrepvineKey(Array(key)), version: version, kind: kind, expiry: expiry,
             contentType: contentType, value: Array(value), stamp: stamp)
     }
@@ -170,13 +167,9 @@ package struct RecordView {
     /// Validates the record at the start of untrusted `bytes`, which may be followed by other data.
     /// Returns nil unless `RecordWriter` could have written every field. Never reads past `bytes`.
     ///
-    /// - Parameters:
-    ///   - isStored: Whether the bytes are in a segment, where a record may be compressed.
-    ///   - isCopy: Whether a node may have taken them from its store. Only these and stored records
-    ///     may be witnesses.
+    /// - Parameter isStored: Whether the bytes are in a segment, where a record may be compressed.
     package static func validated(
-        _ bytes: UnsafeRawBufferPointer, checkingCRC: Bool, isStored: Bool = false,
-        isCopy: Bool = false
+        _ bytes: UnsafeRawBufferPointer, checkingCRC: Bool, isStored: Bool = false
     ) -> RecordView? {
         guard let start = bytes.baseAddress, bytes.count > RecordLayout.headerSize else {
             return nil
@@ -185,7 +178,7 @@ package struct RecordView {
         // The value and key lengths are below 2³² and 2¹⁶, so the size cannot overflow.
         guard view.keyLength > 0, view.size <= bytes.count, view.hasValidFlags,
             view.hasValidExpiry, view.isStamped == (view.stamp != 0), view.hasValidTrailer,
-            isStored || !view.isCompressed && (isCopy || !view.isWitness)
+            isStored || !view.isCompressed && !view.lacksValue
         else { return nil }
         guard Slot(of: view.key.bytes).partition == view.partition else { return nil }
         guard !checkingCRC || view.hasValidChecksum else { return nil }
@@ -201,11 +194,8 @@ package struct RecordView {
     }
 
     private var hasValidFlags: Bool {
-        let plain = flags & ~(RecordLayout.isCompressed | RecordLayout.isWitness)
+        let plain = flags & ~(RecordLayout.isCompressed | RecordLayout.lacksValue)
         return RecordLayout.areValidFlags(plain, hasValue: storedLength > 0)
-            && (!isWitness
-                || storedLength == Witness.size
-                    && contentType.rawValue < Self.firstSpecialType)
             && (!isCompressed || storedLength > Self.compressionHeaderSize && hasCompressibleType)
     }
 

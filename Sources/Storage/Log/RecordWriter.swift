@@ -19,8 +19,6 @@ package enum RecordWriter {
         /// The already encoded record, if there is one, so that it can be written with a single
         /// copy.
         var stored: UnsafeRawPointer?
-        /// For a witness, the length of the value that it stands for. It is copied from `stored`.
-        var witnessedLength: Int?
 
         package init(
             key: UnsafeRawBufferPointer, version: GrepvineVersion, kind: RecordKind,

@@ -5,8 +5,7 @@ import CLinux
 enum SegmentCategory: Int {
     /// Newly written records.
     case new
-    /// Compressed copies of new records, their witnesses, and those that have stayed beside the
-    /// witnesses. Eviction treats them as new.
+    /// Compressed copies of new records. Eviction treats them as new.
     case compressed
     /// Records that have survived an eviction scan (rule E1).
     case main
@@ -30,8 +29,6 @@ struct SegmentState {
     /// Whether some bytes have not been passed to the write-ahead log (`WriteAheadLogStorage`) yet.
     var hasUnpersistedBytes = false
     var isOpen = false
-    /// The number of segments that the store has sealed up to this one.
-    var sealNumber: UInt64 = 0
     var queue = SegmentCategory.new
     /// Whether the segment has been spilled to disk, leaving only stubs of its records in memory.
     var isCold = false
@@ -46,8 +43,6 @@ struct SegmentState {
     var indexedBytes = 0
     var indexing = SegmentIndexingActivity()
     var compression = CompressionProgress()
-    /// The offset up to which the `Demoter` has examined the records.
-    var demotedEnd = 0
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
     /// copy-on-write.
     var dead = DeadRecordBitmap()
@@ -60,9 +55,8 @@ struct SegmentState {
     var liveBytes: Int { tail - deadBytes }
     /// Whether the segment is in S3-FIFO's small queue.
     var isInSmallQueue: Bool { queue == .new || queue == .compressed }
-    /// The queue for a compressed copy or a witness of one of the segment's records.
+    /// The queue for a compressed copy of one of the segment's records.
     var queueForSmallerRecords: SegmentCategory { queue == .main ? .main : .compressed }
-    var awaitsDemotion: Bool { demotedEnd < tail && !isCold && queue != .stubs }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
     var deadShare: Double { Double(deadBytes) / Double(max(1, tail)) }
 

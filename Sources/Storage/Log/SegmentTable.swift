@@ -22,7 +22,6 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     private(set) var totals = SegmentTotals()
     private var lastSerial: UInt64 = 0
-    private(set) var sealCount: UInt64 = 0
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any WriteAheadLogStorage)?
     private(set) var isPersistent = false
@@ -182,12 +181,6 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     mutating func updateCompression(_ number: Int, _ change: (inout CompressionProgress) -> Void) {
         change(&states[number].compression)
-    }
-
-    mutating func didDemote(in number: Int, upTo end: Int) { states[number].demotedEnd = end }
-
-    mutating func restartDemotion() {
-        for number in states.indices { states[number].demotedEnd = 0 }
     }
 
     mutating func tickIndexing() {
@@ -351,13 +344,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func seal(_ number: Int) {
         guard number != 0 else { return }
         change(number) { $0.isOpen = false }
-        countSeal(of: number)
         if states[number].deadBytes == states[number].tail { free(number) }
-    }
-
-    private mutating func countSeal(of number: Int) {
-        sealCount += 1
-        states[number].sealNumber = sealCount
     }
 
     private mutating func add(
@@ -628,7 +615,6 @@ extension SegmentTable {
         }
         let segment = MemorySegment(bytes: newSegmentSize(for: size))
         guard let number = add(segment, queue, mayUseReserve) else { return nil }
-        countSeal(of: number)
         if needsMarker { append(.includes(.init(serial: states[number].serial, length: size))) }
         return number
     }

@@ -128,6 +128,8 @@ package struct SegmentRestoreResult: Sendable {
     package var latest = HybridTimestamp(rawValue: 0)
     /// The node's own metadata records with their sequence numbers, in no particular order.
     package var metadataRecords: [(number: UInt64, bytes: [UInt8])] = []
+    /// The records that lack their value. They are not restored, but supersede older versions.
+    package var valueless: [(key: GrepvineKey, GrepvineVersion)] = []
 
     package init() {}
 
@@ -137,6 +139,7 @@ package struct SegmentRestoreResult: Sendable {
         tornBytes += other.tornBytes
         latest = max(latest, other.latest)
         metadataRecords += other.metadataRecords
+        valueless += other.valueless
     }
 
     /// Extends the last corrupt range to a record whose dictionary is lost.
@@ -146,7 +149,7 @@ package struct SegmentRestoreResult: Sendable {
         corrupt.append((last?.lowerBound ?? offset)..<offset + record.size)
     }
 
-    /// Adds a record to the result. Returns false for a metadata record, which belongs to no key.
+    /// Adds a record to the result. Returns false for one that the key index must not have.
     mutating func add(_ record: RecordView) -> Bool {
         guard record.contentType != .metadataRecord else {
             // A metadata record with sequence number 0 is a `LogMarker`.
@@ -155,8 +158,12 @@ package struct SegmentRestoreResult: Sendable {
             }
             return false
         }
-        records += 1
         latest = max(latest, record.clock)
+        guard !record.lacksValue else {
+            valueless.append((GrepvineKey(Array(record.key)), record.version))
+            return false
+        }
+        records += 1
         return true
     }
 }

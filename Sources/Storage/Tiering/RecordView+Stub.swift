@@ -28,7 +28,7 @@ extension RecordView {
     var footprint: Int { isStub ? stubSize : size }
 
     private var stubEnd: Int {
-        valueStart + (lacksPlainValue ? Self.compressionHeaderSize : 0) + 16
+        valueStart + (isCompressed ? Self.compressionHeaderSize : 0) + 16
     }
 
     /// The size of this record's stub, in bytes.

@@ -16,15 +16,7 @@ extension ClusterHealth {
         text += "\n" + layout.paragraph(title)
         return text + layout.table(columns, nodes.map(\.row), leftAligned: 3, split: 3)
             + (nodes.contains { $0.health?.memoryLimit != nil } ? Self.limitNote : "")
-            + memoryTable(layout) + compressionTable(layout) + singleCopyNote(layout)
-            + ratios(layout)
-    }
-
-    private func singleCopyNote(_ layout: TextLayout) -> String {
-        guard singleCopies.keys > 0 else { return "" }
-        let size = ByteSizeFormat.approximate(singleCopies.bytes)
-        let amount = "one copy: \(size) in \(singleCopies.keys.counted("value", grouped: true))"
-        return "\n" + layout.paragraph(amount + "; a node that fails loses its share")
+            + memoryTable(layout) + compressionTable(layout) + ratios(layout)
     }
 
     /// Shows those ratios of the whole cluster that are defined.

@@ -45,7 +45,6 @@ extension Command {
         }
         var pages = try KeyPager(values, fromAllOwners: true)
         guard values[.confirmDelete] else { return try await invocation.dryRun() }
-        // A witness is enough to list and delete a key, so this needs no holder.
         let remaining = try KeyPager(values, consistency: .quorum)
         try await invocation.cluster.use { client in
             try await deletion.run(&pages, client)

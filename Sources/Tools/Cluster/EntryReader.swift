@@ -19,7 +19,7 @@ package struct EntryReader {
         throws(CommandError)
     {
         pages = try KeyPager(
-            values, fromAllOwners: atQuorum, needsValues: true,
+            values, fromAllOwners: atQuorum,
             consistency: atQuorum ? .quorum : .one)
         level = atQuorum ? .quorum : .one
         self.maxBatchSize = maxBatchSize
@@ -39,9 +39,7 @@ package struct EntryReader {
         let level = self.level
         let results = try await RetryPolicy(limit: retryLimit).run { () throws(GrepvineError) in
             try await GrepvineError.catching {
-                // A miss must mean that the key is gone, and not that its holder is silent.
-                try await Self.read(
-                    batch, KeyOperations(client, consistency: level, readMode: .requiredValue))
+                try await Self.read(batch, KeyOperations(client, consistency: level))
             }
         }
         unread.removeFirst(batch.count)

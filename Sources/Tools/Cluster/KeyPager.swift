@@ -29,20 +29,12 @@ extension GrepvineKey {
 }
 
 extension KeyPager {
-    /// - Parameters:
-    ///   - fromAllOwners: Whether to include keys that only some owners have received.
-    ///   - needsValues: Whether a partition is missing while the holder of its values is (rule G6).
+    /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
     init(
-        _ values: ResolvedSettings, fromAllOwners: Bool = false, needsValues: Bool = false,
+        _ values: ResolvedSettings, fromAllOwners: Bool = false,
         consistency: GrepQuery.Consistency = .one, contentType: GrepvineContentType? = nil
     ) throws(CommandError) {
         var query = GrepQuery.listingKeys()
-        // At ONE a witness can answer a listing, but not a search of key names.
-        if needsValues, consistency == .one {
-            query.target = .keys
-            query.options.inverted = false
-            query.output = .keys
-        }
         query.consistency = consistency
         query.filter.contentType = contentType
         query.options.searchesAllOwners = fromAllOwners

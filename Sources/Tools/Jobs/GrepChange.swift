@@ -13,9 +13,6 @@ struct GrepChange {
     private static let refusedFlags = Setting.grepOptions
         .filter { $0.option.role == .extent && $0.option !== GrepOption.consistency }.map(\.setting)
 
-    /// How long a member may take to answer before a slow count is attributed to it.
-    private static let holderTimeout = Duration.seconds(1)
-
     private var values: ResolvedSettings { invocation.values }
     private var console: Console { invocation.console }
 
@@ -56,7 +53,7 @@ struct GrepChange {
         var work = GrepJob(query, action)
         // The cutoff precedes the count, so the job changes no document that was not counted.
         if !values[.dryRun] { work.cutoff = try await client.jobs(.cutoff).cutoff }
-        let preview = try await count(work, client)
+        let preview = try await ChangePreview(work, client, timeout: values.givenTimeout)
         work.expectedCount = preview.count
         if let warning = preview.warning { console.warn(warning) }
         if let note = preview.untestedNote { console.warn(note) }
@@ -70,36 +67,6 @@ struct GrepChange {
         try confirm(preview)
         let code = try await JobWatcher.start(.grep(work), client, invocation)
         return values[.detach] && preview.warning != nil ? .partial : code
-    }
-
-    /// Counts the documents, and names the holders that delay or prevent a complete count.
-    private func count(_ work: GrepJob, _ client: GrepvineClient) async throws -> ChangePreview {
-        let notice = Task { [console] in
-            while true {
-                try await Task.sleep(for: Self.holderTimeout)
-                guard let holders = await Self.absentHolders(client) else { continue }
-                try Task.checkCancellation()
-                return console.printMessage("waiting: \(holders.message)")
-            }
-        }
-        defer { notice.cancel() }
-        do {
-            return try await ChangePreview(work, client, timeout: values.givenTimeout)
-        } catch let error as CommandError where error.code == .partial {
-            notice.cancel()
-            guard let holders = await Self.absentHolders(client) else { throw error }
-            throw CommandError("\(holders.message); \(error.message)", .partial)
-        }
-    }
-
-    /// Names the members that do not answer, if values have one copy. The result only explains a
-    /// delay or a failure, so it is also nil if the user may not ask.
-    private static func absentHolders(_ client: GrepvineClient) async -> JobError? {
-        guard let health = try? await ClusterHealth.query(client, timeout: holderTimeout),
-            health.singleCopies.keys > 0
-        else { return nil }
-        let names = health.nodes.filter { $0.health == nil }.map(\.member.name)
-        return names.isEmpty ? nil : JobError(absentHolders: names)
     }
 
     private func confirm(_ preview: ChangePreview) throws(CommandError) {

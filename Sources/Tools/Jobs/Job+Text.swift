@@ -34,16 +34,9 @@ extension Job {
         return text + ", \(doneParts) of \(parts.count.counted("part")) done"
     }
 
-    /// Names the holders for which a running job waits; nil if there are none.
-    var waitingNote: String? {
-        guard !isFinished, let absentHolders else { return nil }
-        return "waiting: " + Self.printable(absentHolders.message)
-    }
-
     /// The line that shows the progress. A terminal may cut off its end.
     var progressLine: String {
-        if let waitingNote { return "\(waitingNote); \(progress)" }
-        return progress + (errorLines.last.map { "; last error on \($0)" } ?? "")
+        progress + (errorLines.last.map { "; last error on \($0)" } ?? "")
     }
 
     /// One line for each kind of error that a worker has reported.
@@ -64,8 +57,7 @@ extension Job {
                 printable(String(job.subject.prefix(40))),
             ]
         }
-        let notes = jobs.compactMap { job in job.waitingNote.map { "job \(job.id) is \($0)\n" } }
-        return TextTable.text([header] + rows, leftAligned: header.count) + notes.joined()
+        return TextTable.text([header] + rows, leftAligned: header.count)
     }
 
     func details(at now: GrepvineTime) -> String {

@@ -101,10 +101,6 @@ struct JobWatcher {
         }
         guard job.state == .completed, job.counts.rejected == 0 else {
             for line in job.errorLines { console.warn(line) }
-            if job.state == .failed, job.absentHolders != nil {
-                console.warn(
-                    "matches may remain; restart or remove the node, and run the command again")
-            }
             return .partial
         }
         if case .grep = job.specification, job.repeatedParts > 0 {

@@ -65,9 +65,7 @@ extension Command {
             "Exit code 0 means that without the named members every partition keeps enough"
                 + " reachable, recovered owners for QUORUM, and the council keeps a majority."
                 + " Otherwise the exit code is 1, and the output gives the reasons. An unknown"
-                + " name gives code 2.",
-            "In a full cache, the output also estimates the values that a crash of the members"
-                + " would lose, because they have the only copy.",
+                + " name gives code 2."
         ]
     ) { invocation in
         try require(

@@ -109,7 +109,8 @@ private struct RestoreRun {
         await window.run { () -> ((key: GrepvineKey, value: StoredValue, size: Int), Int)? in
             while let stored = records.next() {
                 // Only a node's own log has such records, and metadata includes its dictionaries.
-                guard !stored.isCompressed, !stored.isWitness, stored.contentType != .metadataRecord
+                guard !stored.isCompressed, !stored.lacksValue,
+                    stored.contentType != .metadataRecord
                 else { continue }
                 let record = stored.record
                 guard let value = valueToRestore(record) else { continue }

@@ -11,14 +11,11 @@ enum EvictionForecast {
         -> Int
     {
         let canonical = ClusterSetting.all.first { $0.name == name }?.validated(value)
-        switch (name, canonical) {
-        // The first deletes spilled values, and the second evicts keys to restore all copies.
-        case ("eviction", "s3fifo"), ("witnesses", "off"):
+        // The policy deletes spilled values.
+        if name == "eviction", canonical == "s3fifo" {
             guard try await client.topology().settings.values[name] != canonical else { return 0 }
-            let reports = try await ClusterHealth.query(client).nodes.compactMap(\.health)
-            return reports.map { canonical == "s3fifo" ? $0.excessBytes : displacedBytes(on: $0) }
+            return try await ClusterHealth.query(client).nodes.compactMap(\.health?.excessBytes)
                 .max() ?? 0
-        default: break
         }
         let range = name == "replicas" ? ClusterSetting.replicasRange : ClusterSetting.weightRange
         guard name == "replicas" || name.hasPrefix("weight."), let number = Int(value),
@@ -45,15 +42,6 @@ enum EvictionForecast {
             excess = max(excess, min(evictable, needed - Double(start)))
         }
         return Int(exactly: excess.rounded()) ?? .max
-    }
-
-    /// Returns the bytes that do not fit once a node has the values of its witnesses, if these
-    /// compress like its other records.
-    static func displacedBytes(on node: NodeHealth) -> Int {
-        guard node.witnessedBytes > 0, let start = node.evictionStart else { return 0 }
-        let ratio: Double = Double(node.storedBytes) / Double(node.originalBytes)
-        let needed: Double = Double(node.memory) + Double(node.witnessedBytes) * ratio
-        return Int(exactly: max(0, needed - Double(start)).rounded()) ?? .max
     }
 
     /// Returns the fraction of all keys that each process stores, ignoring zones.

@@ -123,11 +123,6 @@ extension Setting {
                 + "its own data running or queued. Further ones are rejected as overloaded."),
         grepThreads, maxMemory, clientMemory, eviction,
         Setting(
-            key: "witnesses", .choice(["on", "off"]), to: \.node.limits.usesWitnesses, .limits,
-            "Whether a full cache keeps large values that are rarely read on one replica only, so "
-                + "that it holds more keys. A node that fails loses its share of those values. "
-                + "Applies with --eviction s3fifo and without --data."),
-        Setting(
             key: "value_compression", .choice(of: NodeValueCompression.self),
             to: \.node.limits.valueCompression, .limits,
             "When this node compresses values in memory and on disk. auto: once half of "

@@ -36,7 +36,6 @@ struct ClusterSettingChangeTests {
             ("write-consistency", "all", "all"), ("max-value-size", "1024k", "1m"),
             ("auto-join", "false", "off"), ("auto-remove-after", "120s", "2m"),
             ("rebalance-bandwidth", "10m", "10m"), ("rebalance-concurrency", "2", "2"),
-            ("witnesses", "off", "off"),
         ])
     func accepted(name: String, text: String, stored: String) throws {
         let next = try #require(try Self.set(name, text))
@@ -98,7 +97,6 @@ struct ClusterSettingChangeTests {
             ("auto-remove-after", ["1m", "never"], "never"),
             ("auto-remove-after", ["1h", "5m"], "1h"), ("rebalance-bandwidth", ["2g", "1m"], "1m"),
             ("rebalance-concurrency", ["8", "junk", "3"], "3"),
-            ("witnesses", ["on", "off"], "off"),
         ])
     func initial(name: String, flags: [String], chosen: String) {
         #expect(ClusterSettings(flags: flags.map { [name: $0] }).values[name] == chosen)

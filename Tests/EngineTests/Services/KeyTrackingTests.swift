@@ -105,20 +105,17 @@ struct KeyTrackingTests {
         }
         client.write("MSET held 1 other 1")
         client.read("held")
-        func popularity(of key: GrepvineKey) -> [Bool] {
-            client.cluster.nodes.map { test in
-                let hash = test.node.replica.store.hash(of: key)
-                return key.bytes.withUnsafeBytes { test.node.replica.store.isPopular($0, hash) }
-            }
+        func isPopular(_ key: GrepvineKey) -> [Bool] {
+            client.cluster.nodes.map { $0.node.store.readCount(of: key) == 3 }
         }
         client.wait(.milliseconds(200))
-        #expect(popularity(of: "held") == [false, false, false])
-        for _ in 0..<7 {
+        #expect(isPopular("held") == [false, false, false])
+        for _ in 0..<3 {
             client.hits = ["held", "other"]
             client.wait(.milliseconds(300))
         }
-        #expect(popularity(of: "held") == [true, true, true])
-        #expect(popularity(of: "other") == [false, false, false])
+        #expect(isPopular("held") == [true, true, true])
+        #expect(isPopular("other") == [false, false, false])
     }
 
     @Test(

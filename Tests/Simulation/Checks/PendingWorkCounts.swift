@@ -13,13 +13,11 @@ package struct PendingWorkCounts: Hashable, Sendable {
     /// Hints stored for owners that missed writes.
     package var hints = 0
     package var reads = 0
-    /// Atomic commands that this node is proposing, has forwarded or keeps waiting for a holder,
-    /// plus its outstanding Paxos promises.
+    /// Atomic commands that this node is proposing or has forwarded, plus its outstanding Paxos
+    /// promises.
     package var atomicCommands = 0
     /// Partition transfers that are queued or running, and partitions that are yet to be dropped.
     package var pulls = 0
-    /// Witnesses whose values are being sought.
-    package var soughtValues = 0
     /// Anti-entropy exchanges in progress.
     package var exchanges = 0
     /// Partitions in which some owner may be missing writes.
@@ -52,9 +50,9 @@ extension Node {
         PendingWorkCounts(
             writes: writes.count, writeBytes: writes.bytes,
             hints: handoff.count, reads: reads.count,
-            atomicCommands: atomicCommands.count + holderWaits.count + replica.promises.count,
+            atomicCommands: atomicCommands.count + replica.promises.count,
             pulls: recovery.pendingCount + replica.moves.dropCount,
-            soughtValues: restorer.pendingCount, exchanges: antiEntropy.inProgressCount,
+            exchanges: antiEntropy.inProgressCount,
             dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
             grepStreams: greps.streams.count, changeStreams: feeds.count,
             journalSubscriptions: journalService.subscriptions.count,

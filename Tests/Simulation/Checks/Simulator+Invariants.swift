@@ -122,17 +122,13 @@ extension Simulator {
     }
 
     /// Describes the first partition whose replicas differ, or returns nil if all replicas are in
-    /// sync. The first owner is the holder, and must have the value of every witness (rule E3).
+    /// sync.
     func replicaDivergence() -> String? {
         guard let topology = machinesInService[0].process?.node.topology else { return nil }
         for partition in Partition.all {
             let owners = topology.owners(of: partition).compactMap { machine(of: $0)?.process }
             guard !owners.isEmpty else { return "partition \(partition) has no running owner" }
             let digest = owners[0].node.store.digest(of: partition)
-            if owners[0].node.store.hasWitnesses(in: partition) {
-                return "\(owners[0].node.configuration.name) holds partition \(partition), but has"
-                    + " witnesses of it"
-            }
             for owner in owners.dropFirst() {
                 if owner.node.store.digest(of: partition) != digest {
                     return "partition \(partition) differs between"
@@ -140,8 +136,7 @@ extension Simulator {
                         + " \(owner.node.configuration.name)"
                 }
                 guard digest != .empty else { continue }
-                let held = contents(of: partition, owners[0], holder: owners[0])
-                if contents(of: partition, owner, holder: owners[0]) != held {
+                if contents(of: partition, owner) != contents(of: partition, owners[0]) {
                     return "partition \(partition) has equal digests but different records"
                 }
             }
@@ -150,14 +145,10 @@ extension Simulator {
     }
 
     /// Returns a partition's records sorted by key, with expired values converted to tombstones.
-    private func contents(
-        of partition: Partition, _ process: SimulatedProcess, holder: SimulatedProcess
-    ) -> [Record] {
+    private func contents(of partition: Partition, _ process: SimulatedProcess) -> [Record] {
         var records: [Record] = []
         _ = process.node.store.scan(in: partition) { view in
-            var record =
-                view.isWitness
-                ? completed(witness: view, heldBy: holder) : original(of: view, in: process)
+            var record = original(of: view, in: process)
             if record.isExpired(at: wall + .seconds(1)) {
                 record = .tombstone(record.key, record.version)
             }
@@ -166,17 +157,6 @@ extension Simulator {
             return true
         }
         return records.sorted { $0.key < $1.key }
-    }
-
-    /// Returns a witness's own fields with the holder's value, if that has the witnessed length.
-    private func completed(witness: RecordView, heldBy holder: SimulatedProcess) -> Record {
-        var record = Record(
-            key: GrepvineKey(Array(witness.key)), version: witness.version, expiry: witness.expiry,
-            contentType: witness.contentType, stamp: witness.stamp)
-        if let held = holder.node.store.find(record.key), held.valueLength == witness.valueLength {
-            record.value = original(of: held, in: holder).value
-        }
-        return record
     }
 
     /// Reads every key at QUORUM after the faults have ended, checks that a grep on each node
@@ -281,7 +261,7 @@ extension Simulator {
     /// rarely find one that only a minority has, and that is soon overwritten.
     func recordStoredValues(of process: SimulatedProcess) {
         for (_, key) in checker.openWrites {
-            guard let stored = process.node.store.find(key), !stored.isWitness, !stored.isStub,
+            guard let stored = process.node.store.find(key), !stored.isStub,
                 process.recordedVersions.updateValue(stored.version, forKey: key) != stored.version,
                 let record = process.node.store.original(of: stored)
             else { continue }
@@ -377,8 +357,7 @@ extension Simulator {
         if compressionRandom.oneIn(32) { checkCompression(on: machines[index]) }
     }
 
-    /// Returns a stored record as it was written, which must not be a witness. An unreadable record
-    /// is a violation.
+    /// Returns a stored record as it was written. An unreadable record is a violation.
     func original(of view: RecordView, in process: SimulatedProcess) -> Record {
         if let original = process.node.store.original(of: view) { return original.record }
         let key = GrepvineKey(Array(view.key))

@@ -12,8 +12,6 @@ struct SelectiveLoss {
         case outgoingWrites
         /// The node learns of no new topology, and goes on coordinating with its old one.
         case topologies
-        /// The node gets no values for its witnesses.
-        case values
     }
 
     let kind: Kind
@@ -29,7 +27,6 @@ struct SelectiveLoss {
         case .outgoingWrites:
             source == machine && [.write, .deltaBatch, .acceptBatch].contains(frame)
         case .topologies: target == machine && frame == .topology
-        case .values: target == machine && frame == .valueReply
         }
     }
 }
@@ -39,9 +36,7 @@ extension Simulator {
     func beginSelectiveLosses() {
         selectiveLosses.removeAll { $0.end <= now }
         for kind in SelectiveLoss.Kind.allCases
-        where (kind != .values || plan.hasWitnesses)
-            && !selectiveLosses.contains(where: { $0.kind == kind }) && random.oneIn(6)
-        {
+        where !selectiveLosses.contains(where: { $0.kind == kind }) && random.oneIn(6) {
             let machine = random.pick(machinesInService)
             let duration = Int64.random(in: 100...1500, using: &random) * 1_000_000
             selectiveLosses.append(

@@ -138,18 +138,12 @@ package struct SimulationPlan: Sendable {
     package private(set) var restartsFullNode = false
     /// Whether the policy is `s3fifo`.
     package var isCache: Bool { evictingMemory != nil && !evictsOnlyExpiring }
-    /// Whether the members are disposable, so that full ones may keep witnesses.
+    /// Whether the members are disposable: a cache without data directories.
     var isDisposable: Bool { isCache && !isPersistent }
-    /// Whether the keys exceed the memory of disposable members, and many have only one copy.
-    package private(set) var hasWitnesses = false
-    /// The length from which values are demoted; nil for the default.
-    private var minWitnessLength: Int?
-    /// The cluster setting `witnesses`.
-    private var usesWitnesses = true
-    /// Whether a holder stalls at the end of the run. A split cache would remove it too soon.
-    var stallsHolder: Bool { hasWitnesses && !splitsCache }
-    /// Whether the run ends with the planned stop of a holder.
-    private(set) var stopsHolder = false
+    /// Whether the keys exceed the memory of disposable members.
+    package private(set) var isFullCache = false
+    /// The failure of one member with which the run of a full cache ends, if any.
+    private(set) var finalFailure: SingleFailure?
     /// The small memory limit in bytes, of whichever kind.
     package var memoryLimit: Int? { evictingMemory ?? spillingMemory ?? fullMemory }
 
@@ -177,7 +171,7 @@ package struct SimulationPlan: Sendable {
         addClockRewinds(seed: seed)
         addVolatileEviction(seed: seed)
         addDisposableMembers(seed: seed)
-        addWitnesses(seed: seed)
+        addFullCache(seed: seed)
         hasEncodedValues = seed % 5 == 2 && memoryLimit == nil
         hasRandomSlices = true
         addStalledClients(seed: seed)
@@ -282,16 +276,16 @@ package struct SimulationPlan: Sendable {
         faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
     }
 
-    /// Gives most disposable caches more keys than they have room for. The others keep all copies.
-    private mutating func addWitnesses(seed: UInt64) {
+    /// Gives most disposable caches more keys than they have room for.
+    private mutating func addFullCache(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 37 << 56)
-        guard isDisposable, machineCount > 1 else { return }
-        usesWitnesses = !random.oneIn(8)
-        guard usesWitnesses else { return }
-        hasWitnesses = true
-        stopsHolder = random.oneIn(4)
+        guard isDisposable, machineCount > 1, !random.oneIn(8) else { return }
+        isFullCache = true
         coldKeys = Int.random(in: 72...160, using: &random)
-        minWitnessLength = random.oneIn(4) ? nil : 16
+        // The caches of the other runs would remove a member within seconds.
+        let keepsMembers = topologyScript == nil && !splitsCache
+        finalFailure =
+            keepsMembers ? random.pick(SingleFailure.allCases) : random.oneIn(4) ? .leave : nil
     }
 
     /// Replaces the operator by a `ShiftingPartition`. The followers' checker is left out, because
@@ -541,8 +535,6 @@ package struct SimulationPlan: Sendable {
             configuration.limits.maxClientMemory = clientMemory
             configuration.limits.largeReservationSize = 16
         }
-        configuration.limits.usesWitnesses = usesWitnesses
-        configuration.limits.minWitnessLength = minWitnessLength
         configuration.limits.valueCompression = .off
         configuration.limits.minCompressionBytes = 2 << 10
         configuration.limits.allowsFastPath = allowsFastPath

@@ -319,12 +319,10 @@ extension FollowerWorkload {
             switch gap.reason {
             case .trimmed: simulator.plan.journalMemory != nil
             case .lost: lacking.count + lostByMoves >= fewestOwners
-            // The stream itself searches existing keys, and documents that have moved or that their
-            // source has demoted. That search is partial while a holder is unreachable (G6).
+            // The stream itself searches existing keys, and documents that have moved.
             case .unsearched:
                 connection.isExposedToFaults
-                    && (connection.isListing || simulator.plan.topologyScript != nil
-                        || simulator.plan.isDisposable)
+                    && (connection.isListing || simulator.plan.topologyScript != nil)
             }
         guard !isPossible else { return }
         reportViolation(
@@ -352,7 +350,7 @@ extension FollowerWorkload {
         let delivered = followers.flatMap(\.copy.states.keys)
         for key in Set(simulator.workloadKeys + simulator.busyKeys + delivered).sorted() {
             let state = process.node.store.find(key).map {
-                "\($0.isTombstone ? "tombstone" : $0.isWitness ? "witness" : "value") \($0.version)"
+                "\($0.isTombstone ? "tombstone" : "value") \($0.version)"
             }
             guard state != process.loggedStates[key] else { continue }
             process.loggedStates[key] = state
@@ -493,9 +491,7 @@ extension FollowerWorkload {
         for process in simulator.machinesInService.compactMap(\.process) {
             for partition in Partition.all where process.node.store.keys(in: partition) > 0 {
                 _ = process.node.store.scan(in: partition) { view in
-                    guard !view.isTombstone, !view.isWitness, !view.contentType.isHidden else {
-                        return true
-                    }
+                    guard !view.isTombstone, !view.contentType.isHidden else { return true }
                     let record = simulator.original(of: view, in: process)
                     if record.version > states[record.key]?.stored?.version ?? .zero {
                         states[record.key] = FinalKeyState(stored: record, isSpilled: view.isStub)

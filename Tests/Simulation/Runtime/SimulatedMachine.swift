@@ -103,8 +103,6 @@ final class SimulatedProcess {
     var isVoter = false
     /// Whether the process exits once its pending effects are performed.
     var isStopping = false
-    /// The number of witnesses that the store had after the last event.
-    var witnessCount = 0
     /// The state of each key that the trace has last shown.
     var loggedStates: [GrepvineKey: String] = [:]
     /// The last version of each key whose value the history checker was told of.

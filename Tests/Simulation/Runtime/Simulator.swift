@@ -288,7 +288,6 @@ extension Simulator {
             sendRedisOutput(process)
         }
         collectSpans(of: process)
-        countWitnesses(of: process)
         recordStoredValues(of: process)
         followers.logStoredVersions(of: machine, process)
         sendFrames(of: process)

@@ -168,9 +168,5 @@ extension Simulator {
         if rerouted > 0 { count("rerouted request", times: rerouted) }
         let grouped = Int(process.node.metrics.transactionsGrouped)
         if grouped > 0 { count("grouped transaction", times: grouped) }
-        let restored = Int(process.node.metrics.restoredValues)
-        if restored > 0 { count("restored value", times: restored) }
-        let lost = Int(process.node.metrics.lostValues)
-        if lost > 0 { count("lost value", times: lost) }
     }
 }

@@ -56,7 +56,7 @@ struct RedisWorkload {
     var collections: [RedisCollection]
     var usesDatabases: Bool
     var databases = DatabaseFlushChecker()
-    /// The history of the cold strings; nil in a run without witnesses.
+    /// The history of the cold strings; nil unless the cache is full.
     private var strings: StaleStringChecker?
     /// Logical time of the registers, advanced by every invocation and completion.
     private var eventIndex = 0
@@ -69,7 +69,7 @@ struct RedisWorkload {
         // With more members, each holds a smaller part of the ballast.
         ballastRows = 0..<(plan.topologyScript == nil ? 8 : 32)
         evictsBallast = plan.evictsBallast
-        strings = plan.hasWitnesses ? StaleStringChecker() : nil
+        strings = plan.isFullCache ? StaleStringChecker() : nil
         changesExpiries = plan.changesExpiries
         usesDatabases = plan.flushesDatabases
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
@@ -238,7 +238,7 @@ extension RedisWorkload {
     }
 }
 
-/// Cold strings, which are read too rarely to be popular, so that commands meet their witnesses.
+/// Cold strings, which are read so rarely that commands meet their evictions.
 extension RedisWorkload {
     private static func stringKey(_ number: Int) -> String { "\(prefix)string:\(number)" }
 

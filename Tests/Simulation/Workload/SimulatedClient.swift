@@ -48,6 +48,8 @@ struct ClientCall {
         var quorumStart: QuorumGrepChecker.Start?
         /// The copies of the workload's keys when the grep was sent to a disposable cache.
         var copies: [GrepvineKey: StoredCopies] = [:]
+        /// Whether the hits are values of the workload, whose histories the checkers know.
+        var isChecked = true
         /// The model's result, if the grep is about the `SimulatedRecord`s.
         var expectedRows: [String]?
         var hits: [GrepHit] = []
@@ -109,8 +111,8 @@ struct KeyValueWorkload {
     mutating func next(
         at wall: GrepvineTime, _ random: inout SeededGenerator
     ) -> HistoryChecker.Operation {
-        // One cold key after another becomes popular, so that its witnesses get the value back.
-        if plan.hasWitnesses, random.oneIn(6) {
+        // One cold key after another is read often enough to reach the main queue.
+        if plan.isFullCache, random.oneIn(6) {
             return .init(.get, key("cold", Int(wall.milliseconds / 1000) % plan.coldKeys), .quorum)
         }
         let key = key(&random)

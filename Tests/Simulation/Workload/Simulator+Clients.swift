@@ -321,11 +321,12 @@ extension Simulator {
             violations.append(
                 "grep \(number): hits out of order, \(right.key) after \(left.key) (G1)")
         }
-        checkOrigin(of: Array(batch.hits), number)
+        if grep.isChecked { checkOrigin(of: Array(batch.hits), number) }
         grep.hits += batch.hits
         grep.summary = batch.summary
         calls[number].purpose = .grep(grep)
         if let summary = batch.summary {
+            guard grep.isChecked else { return finish(number) }
             if isFinalPhase { checkFinalGrep(grep, summary) }
             checkReads(grep, summary)
             records.check(grep, summary, number)

@@ -291,8 +291,6 @@ enum MessageCorpus {
         report.originalBytes = 1 << 34
         report.indexedBytes = 4
         report.recentReads.hits = 1 << 40
-        report.witnesses = 6
-        report.witnessedBytes = 1 << 36
         return report
     }()
 

@@ -37,9 +37,6 @@ package struct Job: Hashable, Sendable {
     /// The job fails when this many consecutive attempts at one part have failed without progress,
     /// which takes about a quarter of an hour.
     package static let maxFailures = 32
-    /// The same limit while a holder is unreachable. It takes a minute, which is twice the time
-    /// after which a cache removes a dead member by default.
-    package static let maxFailuresWithoutHolder = 7
     /// The maximum length in bytes of an ID, and of the stored name of a worker or error code.
     package static let maxNameLength = 64
 
@@ -74,9 +71,6 @@ package struct Job: Hashable, Sendable {
     package var isFinished: Bool { state != .running }
     package var counts: JobCounts { parts.reduce(JobCounts()) { $0 + $1.counts } }
     package var doneParts: Int { parts.count { $0.state == .done } }
-
-    /// The error that names the unreachable holders, if the last report of the job had one.
-    package var absentHolders: JobError? { errors.last { $0.code == JobError.absentHolderCode } }
 
     /// The name of an imported file, or the pattern of a grep, which is empty once it has finished.
     package var subject: String {
@@ -141,8 +135,6 @@ package struct Job: Hashable, Sendable {
         }
         part.cursor = cursor
         part.counts = progress.counts
-        // Each report repeats this error for as long as it holds.
-        if !isFinished { errors.removeAll { $0.code == JobError.absentHolderCode } }
         for error in progress.errors { add(error, of: part.worker) }
         switch transition {
         case .checkpoint: part.availableAt = now + Self.leaseDuration
@@ -160,9 +152,7 @@ package struct Job: Hashable, Sendable {
         parts[lease.part] = part
         updatedAt = now
         guard !isFinished else { return false }
-        let waitsForHolder = transition == .release && absentHolders != nil
-        let maxFailures = waitsForHolder ? Self.maxFailuresWithoutHolder : Self.maxFailures
-        if transition == .fail || part.failures >= maxFailures { state = .failed }
+        if transition == .fail || part.failures >= Self.maxFailures { state = .failed }
         if doneParts == parts.count { state = .completed }
         if isFinished { specification = specification.redacted }
         return part.state == .claimed

@@ -86,21 +86,12 @@ package struct JobError: Hashable, Sendable, Codable {
 
     /// The limit on the errors in a request or record.
     package static let maxDecodedCount = 1024
-    /// The code with which a worker reports that a node with single copies does not respond.
-    package static let absentHolderCode = "holder-unreachable"
 
     package init(worker: String = "", code: String, message: String, count: Int = 1) {
         self.worker = worker
         self.code = code
         self.message = message
         self.count = count
-    }
-
-    /// Creates the error that names the holders which a search needs and cannot reach.
-    package init(absentHolders names: [String]) {
-        let subject = names.sorted().joined(separator: ", ") + (names.count == 1 ? " is" : " are")
-        let message = "\(subject) not responding, and may have the only copy of a match"
-        self.init(code: Self.absentHolderCode, message: message)
     }
 }
 

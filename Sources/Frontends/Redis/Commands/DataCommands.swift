@@ -74,10 +74,6 @@ enum DataCommands {
                     && node.mayBeChunked(arguments[1], readBy: client.id)
             let format = ReplyFormat.readCommand(command, of: GrepvineKey(Array(arguments[1])))
             guard needsPaxos else { return PendingCommand(reading: command, format) }
-            // A round would miss a document whose holder cannot be reached.
-            guard readsElements || client.state.readMode == .value else {
-                return PendingCommand(Transaction(.command(ArgumentVector(arguments))))
-            }
             return PendingCommand(.atomic(command), format)
         }
     }

@@ -88,7 +88,7 @@ struct MCPWrite: MCPToolRun {
 
     private mutating func read() -> MCPToolStep {
         stage = .read
-        return .send(.get(key, .quorum, mode: .requiredValue))
+        return .send(.get(key, .quorum))
     }
 
     private mutating func write(over entry: StoredEntry) throws(GrepvineError) -> MCPToolStep {

@@ -826,8 +826,6 @@ extension ChangeStream {
         // If a flush or a purged delete has removed the value, the source's journal says so next.
         case .evicted, .absent: break
         case .failed(let failure): return handleFailedRead(of: candidate, failure.code, context)
-        // The value may return with its holder, so the cursor must not pass it.
-        case .witness: return handleFailedRead(of: candidate, .unavailable, context)
         }
         // The key no longer belongs among the existing ones.
         if candidate.source == nil { candidate.stage = .dropped }

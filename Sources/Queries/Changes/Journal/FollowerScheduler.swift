@@ -186,13 +186,12 @@ extension FollowerScheduler {
                 if match.isFull { return entry.offset }
                 replica.store.prefetch(prefetches, before: index)
                 let stored = replica.store.find(entry.key, entry.hash)
-                if let stored, stored.version == entry.version, !stored.isWitness {
+                if let stored, stored.version == entry.version {
                     match.add(stored, position: entry.offset, in: replica.store)
                     continue
                 }
-                // A value that an owner has evicted is gone for every grep. A demoted one is not.
-                guard
-                    stored?.version == entry.version || !context.isOwner(of: entry.hash.partition),
+                // A value that an owner has evicted is gone for every grep.
+                guard !context.isOwner(of: entry.hash.partition),
                     journal.isCurrent(entry, stored: stored),
                     entry.expiry.map({ $0 > context.now.wall }) ?? true
                 else { continue }

@@ -85,10 +85,6 @@ package struct NodeMetrics: Sendable {
     package var longTransactionRuns: UInt64 = 0
     package var versionsReused: UInt64 = 0
     package var readRepairs: UInt64 = 0
-    /// The witnesses that were evicted because no owner had their value, and those that were
-    /// replaced by it.
-    package var lostValues: UInt64 = 0
-    package var restoredValues: UInt64 = 0
     package var readHedges: UInt64 = 0
     package var readHedgesDenied: UInt64 = 0
     package var overloaded: UInt64 = 0

@@ -813,7 +813,7 @@ extension AntiEntropy {
     ) {
         guard let snapshot = snapshots[id] else { return }
         for entry in entryIDs.compactMap({ snapshot.entry(withID: $0) }) {
-            guard let stored = replica.store.find(entry, salt: snapshot.salt), !stored.isWitness,
+            guard let stored = replica.store.find(entry, salt: snapshot.salt),
                 let record = replica.store.original(of: stored)?.record
             else { continue }
             replica.removeWithoutTombstone(record, entry.hash)

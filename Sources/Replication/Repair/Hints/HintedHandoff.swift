@@ -103,7 +103,7 @@ extension HintedHandoff {
         missed.key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: partition)
             guard let stored = replica.store.find(bytes, hash), stored.version == missed.version,
-                !stored.isWitness, let record = replica.store.original(of: stored)
+                let record = replica.store.original(of: stored)
             else { return }
             storeHints(record.encoded, for: missed.owner, context)
         }

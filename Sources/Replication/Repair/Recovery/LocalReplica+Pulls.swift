@@ -90,14 +90,11 @@ extension LocalReplica {
         var records: [UInt8] = []
         var corrupt: [GrepvineKey] = []
         let listsSkippedKeys = store.hasEvicted
-        let sendsWitnesses = request.takesWitnesses && store.hasWitnesses
         reply.next = store.scan(from: request.cursor, in: partition) { record in
             if isKnown(record) {
                 if listsSkippedKeys {
                     reply.skippedKeys.append(RecordStore.evictionKeyID(of: record.key))
                 }
-            } else if sendsWitnesses, store.appendWitness(of: record, to: &records) {
-                return records.count + reply.skippedKeys.count * 8 < limit
             } else if let record = store.original(of: record) {
                 if records.isEmpty, known.isEmpty {
                     records.reserveCapacity(

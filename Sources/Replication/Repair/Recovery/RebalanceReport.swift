@@ -6,9 +6,9 @@ import GrepvineStorage
 package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.rebalanceReport
     package static let layout = WireLayout(
-        Self.init, \.flags, \.epoch, \.settingsVersion, \.copied, \.caughtUp, \.recovering,
+        Self.init, \.flags, \.epoch, \.copied, \.caughtUp, \.recovering,
         \.dataBytes, \.capacityBytes, \.evictableBytes, \.receivedBytes, \.savedBytes,
-        \.maxUncompressedBytes, \.witnessed, \.unconnectable, \.caughtUpAt, \.drainedTo)
+        \.maxUncompressedBytes, \.unconnectable, \.caughtUpAt, \.drainedTo)
 
     /// Properties of the reporting node.
     package struct Flags: OptionSet, WireValue {
@@ -31,9 +31,8 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     }
 
     package var flags: Flags
-    /// The node's topology epoch, and the version of the cluster settings that it has applied.
+    /// The node's topology epoch.
     package var epoch: UInt64 = 0
-    package var settingsVersion: UInt64 = 0
     /// The partitions that are ready for their joint phase, and those that are ready to leave it.
     package var copied = PartitionSet()
     package var caughtUp = PartitionSet()
@@ -51,8 +50,6 @@ package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package var savedBytes = 0
     /// The most space that the node needs for received values that it has not compressed.
     package var maxUncompressedBytes = RebalanceReport.unlimited
-    /// The partitions in which the node has witnesses.
-    package var witnessed = PartitionSet()
     /// The members that answer gossip, but accept no connection from the node.
     package var unconnectable: [NodeID] = []
     /// The node's clock at the end of its latest catch-up; zero if `caughtUp` is empty.
@@ -76,14 +73,12 @@ extension RebalanceReport {
         if replica.moves.awaitsCheckpoint { flags.insert(.isReceiving) }
         if context.votes != nil { flags.insert(.isVoter) }
         epoch = context.epoch
-        settingsVersion = context.topology?.settings.version ?? 0
         copied = replica.moves.copied
         caughtUp = replica.moves.caughtUp
         if !caughtUp.isEmpty { caughtUpAt = replica.moves.caughtUpAt }
         if replica.recoveringCount > 0 {
             recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })
         }
-        witnessed = replica.store.partitionsWithWitnesses
         unconnectable = context.unconnectableMembers
         dataBytes = replica.store.dataBytes
         savedBytes = max(0, replica.store.savedBytes)

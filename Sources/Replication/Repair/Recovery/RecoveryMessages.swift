@@ -6,8 +6,7 @@ import GrepvineStorage
 package struct RecoveryPullMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.pull
     package static let layout = WireLayout(
-        Self.init, \.partition, \.cursor, \.digest, \.horizon, \.purpose, \.fingerprints,
-        \.takesWitnesses)
+        Self.init, \.partition, \.cursor, \.digest, \.horizon, \.purpose, \.fingerprints)
 
     var partition: Partition
     /// 0 for the first page; afterwards the `next` cursor of the previous reply.
@@ -20,8 +19,6 @@ package struct RecoveryPullMessage: DecodablePeerMessage, WireStruct, Equatable 
     /// The records that the sender has, and that the peer leaves out. If nil, the peer only reports
     /// whether the digests differ.
     var fingerprints: [UInt64]?
-    /// Whether another owner holds the partition's values, so that a full cache may send witnesses.
-    var takesWitnesses = false
 
     /// Why a partition is copied.
     enum Purpose: UInt8, WireValue {

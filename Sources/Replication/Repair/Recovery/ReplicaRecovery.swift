@@ -288,8 +288,6 @@ extension ReplicaRecovery {
             horizon: replica.horizons[pull.partition])
         message.purpose = pull.purpose
         message.fingerprints = pull.fingerprints
-        message.takesWitnesses =
-            !context.keepsAllCopies && context.topology?.holder(of: pull.partition) != context.id
         if pull.purpose != .recovery {
             context.metrics.rebalance.fingerprintBytes += UInt64(
                 8 * (pull.fingerprints?.count ?? 0))

@@ -57,7 +57,7 @@ extension ReadCoordinator {
         case .value(let record) where record.key == key:
             .entry(StoredEntry(record, mayBeStale: mayBeStale))
         case .absent, .tombstone, .expired, .evicted: .entry(nil)
-        case .value, .witness, .failed: nil
+        case .value, .failed: nil
         }
     }
 }

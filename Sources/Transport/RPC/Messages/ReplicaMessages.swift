@@ -269,11 +269,10 @@ package struct ReadReplyMessage {
         reply.isProvisional = header & 1 << 17 != 0
         switch (header & 0xff, body.byteCount) {
         case (0, 24): self.reply = nil
-        case (1, 24) where state != .witness: self.reply = reply
+        case (1, 24): self.reply = reply
         case (2, _):
-            guard let record = Record(decoding: body.extracting(24...), allowsWitness: true),
-                record.version == reply.version,
-                state != .absent, state != .evicted, state != .witness || record.isWitness,
+            guard let record = Record(decoding: body.extracting(24...)),
+                record.version == reply.version, state != .absent, state != .evicted,
                 (record.kind == .tombstone) == (state == .tombstone)
             else { return nil }
             reply.record = record

@@ -94,7 +94,7 @@ extension Request {
             }
             writer.write(isTransaction)
         case .subscription(let request): writer.write(.subscription, request)
-        case .trackedGet(let key, let atLeast, _):
+        case .trackedGet(let key, let atLeast):
             writer.begin(.trackedGet)
             writer.write(key)
             writer.write(atLeast)
@@ -224,9 +224,10 @@ extension Request {
         for _ in 0..<unreadCount { try reader.skip() }
     }
 
+    /// Any mode but `header` is served with the whole value.
     private static func readMode(from reader: inout MsgpackReader) throws(MsgpackError) -> ReadMode
     {
-        try reader.readNilIfPresent() ? .value : reader.readCase("a read mode")
+        try reader.readNilIfPresent() ? .value : ReadMode(rawValue: reader.readUInt8()) ?? .value
     }
 
     private static func readReportsExistence(_ reader: inout MsgpackReader) throws(MsgpackError)

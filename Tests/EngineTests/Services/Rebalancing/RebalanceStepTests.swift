@@ -103,24 +103,6 @@ struct RebalanceStepTests {
         #expect(begun(view).count == 1)
     }
 
-    @Test("an owner is dropped only on the holder's report from the plan, without witnesses (E5)")
-    func holderReport() throws {
-        var draft = TopologyDraft(ClusterView.healthy(members: 3).topology)
-        draft.replicas = 2
-        draft.replan()
-        let start = ClusterView.healthy(draft.build())
-        let first = Partition(number: 0)
-        let holder = start.topology.holder(of: first)
-        #expect(begun(start).contains(first))
-        var witnessed = start
-        var outdated = start
-        var unknown = start
-        witnessed.reports[holder]?.witnessed.insert(first)
-        outdated.reports[holder]?.epoch -= 1
-        unknown.reports[holder] = nil
-        for view in [witnessed, outdated, unknown] { #expect(!begun(view).contains(first)) }
-    }
-
     @Test("a partition loses an owner only after all the others have caught up (M3)")
     func fewerReplicas() throws {
         var draft = TopologyDraft(ClusterView.healthy(members: 3).topology)
