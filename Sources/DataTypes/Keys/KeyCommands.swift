@@ -11,7 +11,7 @@ extension TransactionContext {
             try arguments.requirePairs()
             var isFree = true
             for index in stride(from: 1, to: arguments.count, by: 2) {
-                if try transaction.header(of: try arguments.copy(index)) != nil { isFree = false }
+                if try transaction.stored(try arguments.copy(index)) != nil { isFree = false }
             }
             if isFree { try setAll(&transaction, arguments) }
             return .flag(isFree)
@@ -30,8 +30,8 @@ extension TransactionContext {
             access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            guard try transaction.header(of: try arguments.copy(1)) != nil else { throw noSuchKey }
-            guard try transaction.header(of: try arguments.copy(2)) == nil else {
+            guard try transaction.stored(try arguments.copy(1)) != nil else { throw noSuchKey }
+            guard try transaction.stored(try arguments.copy(2)) == nil else {
                 return .flag(false)
             }
             try move(&transaction, arguments)
@@ -89,7 +89,7 @@ extension TransactionContext {
             throw .error("ERR source and destination objects are the same")
         }
         let value = try transaction.value(of: source)
-        let isFree = try transaction.header(of: target) == nil
+        let isFree = try transaction.stored(target) == nil
         guard value != nil, isFree || isReplacing else { return false }
         try transaction.set(target, to: value, isCopy: true)
         return true

@@ -23,7 +23,7 @@ extension TransactionContext {
                         "    Always returns 1.",
                     ].map { .status($0) })
             }
-            let value = try transaction.header(of: try arguments.copy(2))
+            let value = try transaction.stored(try arguments.copy(2))
             switch subcommand {
             case "ENCODING": return value.map { .text($0.encoding) } ?? .null
             case "REFCOUNT": return value == nil ? .null : .integer(1)

@@ -351,7 +351,7 @@ package struct TransactionContext: Sendable {
 
     /// Returns the key's Redis type as a `GrepvineContentType.kind`, or nil if the key does not exist.
     mutating func kind(of key: [UInt8]) throws(CommandFailure) -> UInt8? {
-        try header(of: key)?.contentType.kind
+        try stored(key)?.contentType.kind
     }
 
     /// Declares keys that the command will use, so that the missing ones are fetched together.
