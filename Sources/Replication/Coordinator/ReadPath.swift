@@ -463,7 +463,7 @@ package struct ReadPath: ~Copyable {
             mayBatch(request, key, hash, context, replica),
             prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
             beginOnFastPath(
-                key, hash, .quorum, .none, from: .nearest, until: request.deadline,
+                key, hash, .quorum, .none, until: request.deadline,
                 usesFastReply: false, prepare: prepare, context)
         else { return false }
         let index = fastPath.indices.upperBound - 1
@@ -769,9 +769,8 @@ package struct ReadPath: ~Copyable {
         }
         // A duplicate version-only reply does not satisfy an outstanding request for the value.
         let isComplete = reply.isComplete
-        let isFinal = reply.answersValueRequest
         generalPath[id]?.outstanding.removeAll {
-            $0.owner == owner && (isFinal || !$0.wantsValue)
+            $0.owner == owner && (isComplete || !$0.wantsValue)
         }
         _ = context.clock.observe(reply.version.clock, at: context.now.wall)
         let bytes = reply.record?.value.count ?? 0

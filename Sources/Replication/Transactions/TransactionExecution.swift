@@ -70,7 +70,7 @@ package struct TransactionTask: Sendable {
         _ engine: (any ScriptEngine)?, clock: (@Sendable () -> Int64)?,
         localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {
-        var values = attempt.inputs
+        let values = attempt.inputs
         if let earlier = attempt.provisional, earlier.holds(for: values) {
             return TransactionExecution(
                 earlier, assumedKeys: [], values, of: attempt, countsReads: countsReads)
