@@ -29,12 +29,14 @@ package struct ClusterView {
     var mayBypassCouncil = false
     /// A timestamp above every version that the dead members have assigned.
     var resetLimit = HybridTimestamp(rawValue: 1)
+    var plantedBugs = PlantedBugs()
 
     init(_ topology: Topology) { self.topology = topology }
 
     init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: NodeContext) {
         self.topology = topology
         self.reports = reports
+        plantedBugs = context.configuration.plantedBugs
         isDisposable = context.areMembersDisposable
         mayBypassCouncil = isDisposable && context.configuration.rebalance.autoRemoveQuorum == .any
         let latest = max(context.clock.latest.wall, context.now.wall)
