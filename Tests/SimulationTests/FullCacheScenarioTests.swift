@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import TestSupport
 import Testing
 
