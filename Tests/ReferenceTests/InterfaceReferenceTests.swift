@@ -41,14 +41,16 @@ struct InterfaceReferenceTests {
             or an array of strings.
 
             The ranges are those of Redis and HTTP. [Flags](flags.md#grep) also has the flags that only
-            the command line knows, and [MCP tools](mcp-tools.md#grep) the ranges for agents.
+            the command line knows, and [MCP tools](mcp-tools.md#grep) all arguments for agents.
             """
+        // The tool declares some arguments itself, such as `prefix`.
+        let arguments = MCPTool.grep.parameters.map(\.name)
         let rows: [[String]] = GrepOption.table.map { option in
             let short = option.flag?.short.map { ["-\($0)"] } ?? []
             let long = option.flag.map { ["--\($0.name)"] } ?? []
             return [
                 "`\(option.name)`", Markdown.code(short + long),
-                option.mcp.map { "`\($0.name)`" } ?? "",
+                Markdown.code(arguments.filter { $0 == (option.mcp?.name ?? option.name) }),
                 Self.value(option.kind) + (option.isRepeatable ? "; repeatable" : ""),
                 Markdown.text(option.help),
             ]
