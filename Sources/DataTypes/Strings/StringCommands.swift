@@ -77,7 +77,7 @@ extension AtomicCommand {
             return old
         },
         .writes(
-            "del", -2, "generic", "Deletes keys. Each key is deleted independently.",
+            "del", -2, "generic", "Deletes keys and returns how many existed.",
             perKey: true,
             traits: [.removes, .deletesKey, .blind, .conditionalRequest],
             access: .write, route: .delete, delete),
