@@ -1,4 +1,3 @@
-import Foundation
 import Testing
 
 @Suite("Design pages")
@@ -32,19 +31,5 @@ struct DesignPageTests {
     private static func isTypeName(_ name: String) -> Bool {
         name.first?.isUppercase == true && name.contains(where: \.isLowercase)
             && name.allSatisfy { $0.isLetter || $0.isNumber }
-    }
-
-    @Test("every design or internals page that a comment cites exists")
-    func citationsResolve() {
-        let citation = /docs\/(?:design|internals)\/[a-z-]+\.md/
-        let marker = Data("docs/".utf8)
-        let cited = Repository.files.filter { Data($0.text.utf8).range(of: marker) != nil }
-            .flatMap { file in
-                file.lines.filter { $0.utf8.contains(UInt8(ascii: "/")) }
-                    .flatMap { $0.matches(of: citation) }
-                    .map { (file: file.path, page: String($0.output)) }
-            }
-        #expect(!cited.isEmpty)
-        #expect(cited.filter { !Repository.exists($0.page) }.map { "\($0.file): \($0.page)" } == [])
     }
 }

@@ -34,6 +34,23 @@ struct DocumentTests {
         return pages.first { $0.file.path == path }?.anchors.contains(String(parts[1])) ?? false
     }
 
+    @Test("every page and heading that any file cites by its path exists")
+    func citationsResolve() throws {
+        let citation =
+            /docs\/(?:design|guides|internals|operations|reference)\/[a-z-]+\.md(?:#[a-z\d-]+)?/
+        let marker = Data("docs/".utf8)
+        let cited = Repository.files.filter { Data($0.text.utf8).range(of: marker) != nil }
+            .flatMap { file in
+                file.lines.filter { $0.utf8.contains(UInt8(ascii: "/")) }
+                    .flatMap { $0.matches(of: citation) }
+                    .map { (file: file.path, target: String($0.output)) }
+            }
+        let root = try Self.page("README.md")
+        let broken = cited.filter { !Self.resolves($0.target, from: root) }
+        #expect(!cited.isEmpty)
+        #expect(broken.map { "\($0.file): \($0.target)" } == [])
+    }
+
     @Test("every path that a document names exists")
     func pathsExist() {
         let roots = ["Sources/", "Tests/", "Scripts/", "Snippets/", "bench/", "docs/", ".ci/"]
@@ -93,9 +110,13 @@ struct DocumentTests {
             }
             .flatMap(\.tokens).filter { $0.kind == .string }
             .map { Self.normalised($0.text) })
-        let unknown = Self.pages.flatMap { page in
-            page.code.flatMap { number, text in
-                Self.flags(in: text).filter { !declared.contains(Self.normalised($0)) }.map {
+        // The upgrade steps tell users to remove these flags.
+        let withdrawn = ["--witnesses"].map(Self.normalised)
+        let upgradePages = ["CHANGELOG.md", "docs/operations/upgrades.md"]
+        let unknown = Self.pages.flatMap { page -> [Violation] in
+            let known = declared.union(upgradePages.contains(page.file.path) ? withdrawn : [])
+            return page.code.flatMap { number, text in
+                Self.flags(in: text).filter { !known.contains(Self.normalised($0)) }.map {
                     Violation(path: page.file.path, line: number, reason: "no flag \($0)")
                 }
             }
