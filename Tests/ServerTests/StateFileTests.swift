@@ -69,8 +69,8 @@ struct StateFileTests {
     @Test(
         "the format of another release is not reported as corruption",
         arguments: [
-            ("GRVSTAT3", "GRVSTAT3 of another release"), ("GRVSTAT1", "another release"),
-            ("GRVSTAT2", "corrupt"),
+            ("GRVSTAT4", "GRVSTAT4 of another release"), ("GRVSTAT1", "another release"),
+            ("GRVSTAT2", "corrupt"), ("GRVSTAT3", "corrupt"),
             ("GRVSTATx", "corrupt"), ("GRVSTAT", "corrupt"), ("", "corrupt"),
         ])
     func otherFormat(_ content: String, _ reason: String) throws {

@@ -7,7 +7,7 @@
 name: grepvine
 
 x-image: &image
-  image: grepvine:${GREPVINE_VERSION:-0.2.0}
+  image: grepvine:${GREPVINE_VERSION:-0.3.0}
   # The image is built locally. A registry might have an unrelated image with this name.
   pull_policy: never
   read_only: true

@@ -77,7 +77,7 @@ extension ConsumerGroup {
 
     private static let space = UInt8(ascii: " ")
 
-    /// Decodes a group without its pending entries.
+    /// Decodes a group. Only 0.1.0 stored the pending entries here, one on each further line.
     init?(_ text: [UInt8]) {
         let elements = CollectionTextCodec.decode(text)
         let ids = (elements.first?.value ?? []).split(separator: Self.space).map { StreamID($0) }
@@ -86,6 +86,10 @@ extension ConsumerGroup {
         if ids.count > 1 { pending.lastChunkedID = ids[1] ?? .lowest }
         consumers = elements.dropFirst().filter { $0.name.first == UInt8(ascii: "@") }
             .map(Self.consumer)
+        guard consumers.count < elements.count - 1 else { return }
+        let entries = elements.dropFirst().compactMap { PendingEntry($0) }
+        pending.lines = entries.flatMap(\.line)
+        count(added: entries, removed: [])
     }
 
     private static func consumer(_ element: CollectionElement) -> Consumer {

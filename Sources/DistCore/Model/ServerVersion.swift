@@ -1,7 +1,7 @@
 /// The version numbers that a node reports to clients and in metrics.
 package enum ServerVersion {
     /// The version of this or, between releases, of the next release (docs/internals/releasing.md).
-    package static let version = "0.2.0"
+    package static let version = "0.3.0"
     /// The day of the release, for the manual page.
     package static let date = "2026-12-30"
     /// The Redis version whose commands and replies the Redis front end follows. Client

@@ -116,7 +116,11 @@ extension BackupManifest {
             missing \(missing)
 
             """.utf8)
-        return lines + Array("crc32c \(WriteAheadLog.checksum(lines))\n".utf8)
+        return Self.appendingChecksum(to: lines)
+    }
+
+    private static func appendingChecksum(to lines: [UInt8]) -> [UInt8] {
+        lines + Array("crc32c \(WriteAheadLog.checksum(lines))\n".utf8)
     }
 
     /// Parses a manifest. Returns nil unless `text` is exactly the output of `encoded`.
@@ -152,11 +156,14 @@ extension BackupManifest {
         let path = "\(directory)/\(Self.fileName)"
         guard access(path, F_OK) == 0, let text = try DurableFile.read(path, atMost: 4096)
         else { return nil }
-        guard let manifest = BackupManifest(decoding: text) else {
-            throw DataDirectoryError(
-                description: "\(path) is corrupt or was written by a newer version")
+        if let manifest = BackupManifest(decoding: text) { return manifest }
+        let end = text.dropLast().lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0
+        guard end > 0, text == Self.appendingChecksum(to: Array(text[..<end])) else {
+            throw DataDirectoryError(description: "\(path) is corrupt")
         }
-        return manifest
+        throw DataDirectoryError(
+            description: "\(path) was written by a newer version of grepvine; use that version or"
+                + " a later one for this backup")
     }
 
     /// Lists the backup at `path`, or else the backups in its immediate subdirectories, oldest

@@ -20,7 +20,11 @@ enum DurableFile {
             guard count >= 0 else { throw DataDirectoryError.system("read", path) }
             guard count > 0 else { return bytes }
             bytes += chunk[..<count]
-            guard bytes.count <= limit else { throw DataDirectoryError.corrupt(path) }
+            guard bytes.count <= limit else {
+                throw DataDirectoryError(
+                    description: "\(path) has more than the \(limit) bytes that this release reads,"
+                        + " and was not changed; restore it, or use the release that wrote it")
+            }
         }
     }
 
@@ -28,6 +32,19 @@ enum DurableFile {
     static func verifiedBody(of bytes: [UInt8], magic: [UInt8]) -> [UInt8]? {
         let body = Array(bytes.dropFirst(magic.count + 32))
         return !body.isEmpty && bytes.starts(with: magic + SHA256.digest(of: body)) ? body : nil
+    }
+
+    /// Returns the error for an unreadable file with a SHA-256 that is valid, or with another number
+    /// in its magic, since that format may have another checksum. Nil means that it is corrupt.
+    static func otherFormat(of bytes: [UInt8], at path: String, known: [[UInt8]])
+        -> DataDirectoryError?
+    {
+        let magic = Array(bytes.prefix(known[0].count))
+        let hasOtherNumber =
+            magic.dropLast() == known[0].dropLast() && !known.contains(magic)
+            && "123456789".utf8.contains(magic.last ?? 0)
+        guard hasOtherNumber || verifiedBody(of: bytes, magic: magic) != nil else { return nil }
+        return .otherFormat(path, magic)
     }
 
     /// Creates a directory that only its owner can use, unless it exists.
@@ -166,6 +183,16 @@ extension DataDirectoryError {
             description: "cannot \(action) \(path): \(String(cString: strerror(code)))",
             isOutOfSpace: code == ENOSPC || code == EDQUOT,
             isOutOfDescriptors: code == EMFILE || code == ENFILE)
+    }
+
+    /// The error for a file that is intact, but that this release cannot decode. After a downgrade,
+    /// the advice for a corrupt file would make an operator delete good data.
+    static func otherFormat(_ path: String, _ magic: some Sequence<UInt8>) -> DataDirectoryError {
+        let name = String(decoding: magic.filter { $0 >= 0x20 && $0 < 0x7f }, as: UTF8.self)
+        return DataDirectoryError(
+            description: "\(path) has the format \(name) of another release, and was not changed;"
+                + " use that release or a later one, or run `grepvine backup create` with that"
+                + " release and `grepvine restore` into a new cluster")
     }
 
     static func corrupt(_ path: String) -> DataDirectoryError {

@@ -4,7 +4,7 @@ import GrepvineReplication
 package enum FileFormats {
     /// The formats of the files in a data directory.
     package static let disk = [
-        StateFile.magic, RecordFile.magic, Checkpoint.magic,
+        StateFile.magic, StateMigration.magic, RecordFile.magic, Checkpoint.magic,
         NewFileList.magic, KeyringFile.magic,
     ].map { String(decoding: $0, as: UTF8.self) }
 

@@ -15,9 +15,11 @@ struct KeyringFile {
     func read() throws(DataDirectoryError) -> KeyringMaterial? {
         guard let bytes = try DurableFile.read(path, atMost: 4096) else { return nil }
         guard let content = Self.decode(bytes) else {
-            throw DataDirectoryError(
-                description:
-                    "\(path) is corrupt; remove it to start with the key from --gossip-key-file")
+            throw DurableFile.otherFormat(of: bytes, at: path, known: [Self.magic])
+                ?? DataDirectoryError(
+                    description:
+                        "\(path) is corrupt; remove it to start with the key from --gossip-key-file"
+                )
         }
         return content
     }

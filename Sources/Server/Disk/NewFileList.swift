@@ -38,13 +38,13 @@ final class NewFileList {
 
     /// Reads the list of the previous boot. Returns nil if it is missing or corrupt.
     func read() throws(DataDirectoryError) -> [UInt64]? {
-        guard let bytes = try DurableFile.read(path, atMost: Self.maxSize),
-            bytes.starts(with: Self.magic)
-        else { return nil }
+        guard let bytes = try DurableFile.read(path, atMost: Self.maxSize) else { return nil }
         var rest = bytes.span.bytes.extracting(droppingFirst: Self.magic.count)
         guard let serials = try? rest.read([UInt64].self) else { return nil }
         let checksum = WriteAheadLog.checksum(Array(bytes.dropLast(rest.byteCount)))
-        return (try? rest.read(UInt32.self)) == checksum ? serials : nil
+        guard (try? rest.read(UInt32.self)) == checksum else { return nil }
+        guard bytes.starts(with: Self.magic) else { throw .otherFormat(path, bytes.prefix(8)) }
+        return serials
     }
 
     /// Replaces the list of the previous boot, or an invalidated one, once a checkpoint is durable.

@@ -128,16 +128,13 @@ extension RecordFile {
                     0, NodeID(high: 0, low: 0),
                     length - SegmentFileFormat.headerSize - MemorySegment.padding)
             }
-            guard header.starts(with: RecordFile.magic) else {
-                throw DataDirectoryError(
-                    description: "\(path) has a format from another version of grepvine; start with"
-                        + " that version or with a new data directory")
-            }
+            let otherFormat = DataDirectoryError.otherFormat(path, header.prefix(8))
+            guard header.starts(with: RecordFile.magic) else { throw otherFormat }
             var reader = ByteReader(header.dropFirst(RecordFile.magic.count))
             guard let serial = reader.readUInt64(), let id = reader.readNodeID(),
                 let capacity = reader.readUInt64(),
                 capacity <= 1 << 32, serial <= Int64.max
-            else { throw RecordFile.corruptHeader(path) }
+            else { throw otherFormat }
             self.serial = serial
             owner = id
             self.capacity = Int(capacity)

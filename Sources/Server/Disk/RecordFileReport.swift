@@ -88,10 +88,8 @@ package struct RecordFileReport: Sendable {
     private static func readCheckpoint(at path: String) throws(DataDirectoryError) -> Checkpoint? {
         for directory in [path + "/records", path] {
             let file = "\(directory)/\(WriteAheadLog.checkpointFileName)"
-            guard access(file, F_OK) == 0, let bytes = try DurableFile.read(file, atMost: 1 << 30)
-            else { continue }
-            guard let checkpoint = Checkpoint(decoding: bytes, checksum: WriteAheadLog.checksum)
-            else {
+            guard access(file, F_OK) == 0 else { continue }
+            guard let checkpoint = try WriteAheadLog.checkpoint(at: file) else {
                 throw DataDirectoryError(
                     description:
                         "\(file) is corrupt; after its next start the node must recover"

@@ -40,7 +40,7 @@ final class StateFile: @unchecked Sendable {
     private(set) var writes: UInt64 = 0
     private(set) var syncs: UInt64 = 0
 
-    static let magic = Array("GRVSTAT2".utf8)
+    static let magic = Array("GRVSTAT3".utf8)
     private static let maxSize = 4 << 20
 
     init(directory: String) throws(DataDirectoryError) {
@@ -67,15 +67,10 @@ final class StateFile: @unchecked Sendable {
         let path = "\(directory)/state"
         guard let bytes = try DurableFile.read(path, atMost: Self.maxSize) else { return nil }
         if let state = Self.decode(bytes) { return state }
-        // After a downgrade, the advice for a corrupt file would make an operator delete good data.
-        let format = bytes.prefix(magic.count)
-        guard format.dropLast() == magic.dropLast(), let version = format.last,
-            version != magic.last, (UInt8(ascii: "1")...UInt8(ascii: "9")).contains(version)
-        else { throw DataDirectoryError.corrupt(path) }
-        throw DataDirectoryError(
-            description: "\(path) has the format \(String(decoding: format, as: UTF8.self)) of"
-                + " another release, and was not changed; to convert the data, run `grepvine backup"
-                + " create` with that release, and `grepvine restore` into a new cluster")
+        let earlier = DurableFile.verifiedBody(of: bytes, magic: StateMigration.magic)
+        if let state = earlier.flatMap(StateMigration.state) { return state }
+        throw DurableFile.otherFormat(of: bytes, at: path, known: [magic, StateMigration.magic])
+            ?? .corrupt(path)
     }
 
     func write(_ state: PersistedNodeState, progress: () -> Void = {}) throws(DataDirectoryError) {
@@ -98,21 +93,42 @@ final class StateFile: @unchecked Sendable {
     }
 
     static func decode(_ bytes: [UInt8]) -> PersistedNodeState? {
-        guard let body = DurableFile.verifiedBody(of: bytes, magic: magic) else { return nil }
-        var rest = body.span.bytes
-        guard let id = try? rest.read(NodeID.self), let bootEpoch = try? rest.read(UInt64.self),
-            bootEpoch <= Int64.max, let flag = try? rest.read(UInt8.self),
-            let votes = try? rest.read([UInt8].self)
-        else { return nil }
-        var state = PersistedNodeState(id: id, bootEpoch: bootEpoch)
-        guard !rest.isEmpty else { return state }
-        var encodedVotes = votes.span.bytes
-        state.votes = try? encodedVotes.read(RegisterVotes.self)
-        state.isTopologyVerified = flag == 1
-        let response = rest.withUnsafeBytes { try? Response(decoding: $0) }
-        guard case .topology(let topology)? = response else { return nil }
-        state.topology = topology
-        return state
+        DurableFile.verifiedBody(of: bytes, magic: magic).flatMap(Fields.init)?.state
+    }
+
+    /// The body of a file, with its votes and its topology still encoded. Either may be empty.
+    struct Fields {
+        private let id: NodeID
+        private let bootEpoch: UInt64
+        private let isTopologyVerified: Bool
+        var votes: [UInt8]
+        var topology: [UInt8]
+
+        init?(_ body: [UInt8]) {
+            var rest = body.span.bytes
+            guard let id = try? rest.read(NodeID.self), let bootEpoch = try? rest.read(UInt64.self),
+                bootEpoch <= Int64.max, let flag = try? rest.read(UInt8.self),
+                let votes = try? rest.read([UInt8].self)
+            else { return nil }
+            self.id = id
+            self.bootEpoch = bootEpoch
+            isTopologyVerified = flag == 1
+            self.votes = votes
+            topology = [UInt8](copying: rest)
+        }
+
+        /// Nil if the votes or the topology cannot be decoded.
+        var state: PersistedNodeState? {
+            var state = PersistedNodeState(id: id, bootEpoch: bootEpoch)
+            guard !topology.isEmpty else { return state }
+            state.votes = RegisterVotes(wireBytes: votes.span.bytes)
+            state.isTopologyVerified = isTopologyVerified
+            let response = topology.withUnsafeBytes { try? Response(decoding: $0) }
+            guard case .topology(let topology)? = response, votes.isEmpty || state.votes != nil
+            else { return nil }
+            state.topology = topology
+            return state
+        }
     }
 }
 

@@ -562,16 +562,27 @@ extension WriteAheadLog {
                 description: "\(path) belongs to node \(owner), but this node is \(expected.owner);"
                     + " each node needs its own data directory")
         }
-        guard serial == expected.serial else { throw RecordFile.corruptHeader(path) }
+        guard serial == expected.serial else {
+            throw DataDirectoryError(
+                description: "\(path) was written as \(SegmentFileFormat.name(serial)); give it"
+                    + " that name again, or move it out of the directory")
+        }
     }
 
     /// Reads a checkpoint. Returns nil if it is missing, corrupt or that of another node.
     static func checkpoint(at path: String, of owner: NodeID) throws(DataDirectoryError)
         -> Checkpoint?
     {
-        guard let bytes = try DurableFile.read(path, atMost: 1 << 30),
-            let checkpoint = Checkpoint(decoding: bytes, checksum: checksum)
+        try checkpoint(at: path).flatMap { $0.owner == owner ? $0 : nil }
+    }
+
+    /// Reads a checkpoint. Returns nil if it is missing or corrupt.
+    static func checkpoint(at path: String) throws(DataDirectoryError) -> Checkpoint? {
+        guard let bytes = try DurableFile.read(path, atMost: 1 << 30) else { return nil }
+        if let checkpoint = Checkpoint(decoding: bytes, checksum: checksum) { return checkpoint }
+        guard bytes.count > Checkpoint.magic.count,
+            bytes.suffix(4).elementsEqual(checksum(bytes.dropLast(4)).wireBytes)
         else { return nil }
-        return checkpoint.owner == owner ? checkpoint : nil
+        throw .otherFormat(path, bytes.prefix(Checkpoint.magic.count))
     }
 }

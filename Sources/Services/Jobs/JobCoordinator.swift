@@ -412,7 +412,7 @@ extension Job {
 
 /// A value that is kept in a system record.
 protocol JobRecord: Equatable {
-    init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError)
+    init(stored bytes: UnsafeRawBufferPointer) throws(MsgpackError)
     func encoded() -> [UInt8]
     /// The time for which the record is kept after this value is written.
     var lifetime: Duration? { get }
@@ -572,7 +572,7 @@ extension JobCoordinator {
         throws(GrepvineError) -> Record?
     {
         guard let entry else { return nil }
-        guard let record = entry.value.withUnsafeBytes({ try? Record(decoding: $0) }) else {
+        guard let record = entry.value.withUnsafeBytes({ try? Record(stored: $0) }) else {
             throw .notApplied(.dataLoss, "the system record \(name) cannot be decoded")
         }
         return record

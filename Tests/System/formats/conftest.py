@@ -10,11 +10,13 @@ from .observations import FIXTURES
 
 
 def pytest_generate_tests(metafunc):
-    """Runs a test for each recording, or only for the newest if it is marked `latest`."""
+    """Runs a test for the recording of each release. One marked `every_build` also runs for the
+    builds before 0.2.0, of which only the files are promised.
+    """
     if "release" in metafunc.fixturenames:
-        names = sorted((path.name for path in FIXTURES.iterdir()),
-                       key=lambda name: list(map(int, name.split("."))))
-        names = names[-1:] if metafunc.definition.get_closest_marker("latest") else names
+        names = sorted(path.name for path in FIXTURES.iterdir())
+        if not metafunc.definition.get_closest_marker("every_build"):
+            names = [name for name in names if name != "0.1.0" and "-dev" not in name]
         metafunc.parametrize("release", names, indirect=True, scope="session")
 
 

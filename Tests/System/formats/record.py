@@ -199,6 +199,8 @@ def main():
     isolate()
     version = json.loads(require(BINARY, "version", "--json"))
     target = FIXTURES / version["version"]
+    if (target / "recording.tar.xz").exists():
+        raise SystemExit(f"{target} is never replaced; a new layout needs a new version")
     with tempfile.TemporaryDirectory() as scratch, contextlib.chdir(scratch), wall_clock(START):
         facts = {"version": version, "time": START, "flags": FLAGS, "key_flags": KEY_FLAGS}
         facts |= record_single_node() | record_cluster()

@@ -1,5 +1,6 @@
 """Data directories, backups, exports and cursors of every release."""
 
+import hashlib
 import json
 import shutil
 
@@ -19,6 +20,7 @@ def assert_has_keys(node, release):
 
 
 @pytest.mark.parametrize("name", ["stopped", "killed", "cluster"])
+@pytest.mark.every_build
 def test_nodes_start_from_their_data_directories(release, resume, name):
     nodes = resume(name)
     assert nodes[0].metrics()["compressed_values"] > 0
@@ -32,11 +34,33 @@ def test_nodes_start_from_their_data_directories(release, resume, name):
         assert nodes[0].metrics()["gossip_keys"] == 2
 
 
+@pytest.mark.parametrize("name", ["stopped", "cluster"])
+@pytest.mark.every_build
+def test_a_migrated_directory_has_the_current_format_and_opens_again(release, unpack, name):
+    cluster = unpack(name)
+    magic = json.loads(require(BINARY, "version", "--json"))["disk_formats"][0].encode()
+    # A crash during an earlier migration has left a part of the new file.
+    (cluster.members[0].data / "state.tmp").write_bytes(magic)
+    for size in "2m", "3m":
+        for node in cluster.members:
+            cluster.launch(node)
+        cluster.await_healthy()
+        cluster.await_sync()
+        cluster.members[0].require("config", "set", "max-value-size", size)
+        assert_has_keys(cluster.members[-1], release)
+        for node in cluster.members:
+            node.kill()
+            state = (node.data / "state").read_bytes()
+            assert state.startswith(magic) and b"witnesses" not in state
+
+
+@pytest.mark.every_build
 def test_a_process_with_two_cores_starts_from_its_data_directory(resume):
     [node] = resume("cores", "--resp-mode", "cluster", cores=2)
     assert node.require("grep", "-l", "shipped").split() == [f"order/00{n}" for n in range(10)]
 
 
+@pytest.mark.every_build
 def test_accounts_rules_and_settings_still_apply(release, resume):
     [node] = resume("stopped")
     for credentials, denied in [(["app", "a test password"], "DEL"), ([release.token], "GET")]:
@@ -51,6 +75,7 @@ def test_accounts_rules_and_settings_still_apply(release, resume):
 
 
 @pytest.mark.debian("datefudge")
+@pytest.mark.every_build
 def test_jobs_are_listed_until_they_expire(release, resume):
     with wall_clock(release.time + 3600):
         [node] = resume("stopped")
@@ -59,6 +84,7 @@ def test_jobs_are_listed_until_they_expire(release, resume):
         assert job[field] == recorded[field]
 
 
+@pytest.mark.every_build
 def test_a_backup_is_restored(release, new_cluster):
     require(BINARY, "backup", "verify", release.path / "backup")
     [node] = new_cluster().start(1)
@@ -66,6 +92,7 @@ def test_a_backup_is_restored(release, new_cluster):
     assert_has_keys(node, release)
 
 
+@pytest.mark.every_build
 def test_an_export_is_imported(release, new_cluster):
     [node] = new_cluster().start(1)
     node.require("import", release.path / "export.ndjson")
@@ -90,22 +117,32 @@ def test_version_lists_the_recorded_formats(release):
     assert {start.decode() for start in starts if start[:3] == b"GRV"} <= {*current["disk_formats"]}
 
 
-@pytest.mark.parametrize("pattern", ["state", "keyring", "records/*.records"])
-def test_a_node_refuses_an_unknown_format_and_keeps_its_data(unpack, pattern):
+@pytest.mark.parametrize("pattern, has_later_number", [
+    ("state", True), ("state", False), ("keyring", True), ("keyring", False),
+    ("records/*.records", True), ("records/checkpoint", True), ("records/checkpoint", False),
+    ("records/new-files", True)])
+def test_a_node_refuses_an_unknown_format_and_keeps_its_data(unpack, pattern, has_later_number):
     def contents():
         return {each: each.read_bytes() for each in [path, *node.data.glob("records/*.records")]}
 
-    node = unpack("cluster").members[0]
+    node = unpack("cluster").members[2]
     path = max(node.data.glob(pattern))
     data = bytearray(path.read_bytes())
-    data[7:8] = b"9"
+    if has_later_number:
+        data[7:8] = b"9"
+    else:
+        data += b"a later field"
     if path.suffix == ".records":
         data[40:44] = crc32c(data[:40])
+    elif path.parent.name == "records":
+        data[-4:] = crc32c(data[:-4])
+    else:
+        data[8:40] = hashlib.sha256(data[40:]).digest()
     path.write_bytes(data)
     before = contents()
     code, output = run(*node.command)
-    assert code == 2 and str(path) in output
-    assert pattern != "state" or "grepvine backup create" in output
+    assert code == 2 and str(path) in output and "another release" in output
+    assert "corrupt" not in output and "remove" not in output
     assert contents() == before
 
 
@@ -114,4 +151,4 @@ def test_a_backup_of_an_unknown_format_is_refused(release, tmp_path):
     lines = b"".join([b"grepvine-backup 99\n", *manifest.read_bytes().splitlines(True)[1:-1]])
     manifest.write_bytes(lines + b"crc32c %d\n" % int.from_bytes(crc32c(lines), "little"))
     code, output = run(BINARY, "backup", "verify", "backup")
-    assert code != 0 and "newer version" in output
+    assert code != 0 and "newer version" in output and "corrupt" not in output

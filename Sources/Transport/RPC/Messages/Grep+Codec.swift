@@ -132,12 +132,25 @@ extension GrepQuery {
 }
 
 extension MsgpackReader {
-    package mutating func readGrepQuery(
-        skipsUnknownFields: Bool = true
-    ) throws(MsgpackError) -> GrepQuery {
-        let fields = GrepQuery.encodedFields
-        let count = try readArrayCount(upTo: skipsUnknownFields ? fields.count : Int.max)
-        guard count == fields.count else { throw .invalid("an array of \(fields.count) elements") }
+    package mutating func readGrepQuery() throws(MsgpackError) -> GrepQuery {
+        try enterArray(GrepQuery.encodedFields.count)
+        return try readGrepQuery(fields: GrepQuery.encodedFields[...])
+    }
+
+    /// Reads the query of a job, which an earlier release may have stored without the later fields.
+    /// An unknown field may narrow the query, so without it the job could delete other keys.
+    mutating func readStoredGrepQuery() throws(MsgpackError) -> GrepQuery {
+        let firstReleaseCount = 25
+        let count = try readArrayCount()
+        guard (firstReleaseCount...GrepQuery.encodedFields.count).contains(count) else {
+            throw .invalid("a query with known fields")
+        }
+        return try readGrepQuery(fields: GrepQuery.encodedFields.prefix(count))
+    }
+
+    private mutating func readGrepQuery(fields: ArraySlice<GrepField>) throws(MsgpackError)
+        -> GrepQuery
+    {
         var query = GrepQuery("")
         for field in fields { try read(field, into: &query) }
         guard query.filter.sizeProblem == nil
@@ -315,7 +328,9 @@ extension MsgpackReader {
     /// Reads the Boolean options and the target. Unknown bits are rejected, because ignoring them
     /// would change the meaning of the query.
     private mutating func readSwitches(into query: inout GrepQuery) throws(MsgpackError) {
-        let bits = try readUInt()
+        var bits = try readUInt()
+        // The first stored jobs have the target in bits 6 and 7.
+        if bits >> 12 == 0 { bits = bits & ~0xc0 | (bits & 0xc0) << 6 }
         if let target = GrepQuery.Target(number: UInt8(bits >> 12 & 7)) { query.target = target }
         for (bit, path) in GrepQuery.switches { query[keyPath: path] = bits >> bit & 1 != 0 }
         guard query.switchBits == bits else { throw .invalid("known grep options") }

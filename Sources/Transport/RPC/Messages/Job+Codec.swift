@@ -50,11 +50,10 @@ extension JobSpecification: WireMessage {
         }
     }
 
-    /// An unknown field may narrow the query, so without it the job could delete other keys.
     private static func query(_ bytes: [UInt8]) -> GrepQuery? {
         try? bytes.withUnsafeBytes {
             try decodeMessage($0) { (reader) throws(MsgpackError) in
-                try reader.readGrepQuery(skipsUnknownFields: false)
+                try reader.readStoredGrepQuery()
             }
         }
     }

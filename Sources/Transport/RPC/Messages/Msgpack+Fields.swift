@@ -88,7 +88,7 @@ extension MsgpackReader {
     }
 
     /// Begins to read an array that a node stores or passes on, and so must understand completely.
-    mutating func enterArray(exactly count: Int) throws(MsgpackError) {
+    package mutating func enterArray(exactly count: Int) throws(MsgpackError) {
         guard try readArrayCount() == count else { throw .invalid("an array of \(count) elements") }
     }
 

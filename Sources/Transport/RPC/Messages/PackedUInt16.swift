@@ -7,7 +7,7 @@ enum PackedUInt16 {
 }
 
 extension MsgpackReader {
-    mutating func readPackedNumbers() throws(MsgpackError) -> [UInt16] {
+    package mutating func readPackedNumbers() throws(MsgpackError) -> [UInt16] {
         let bytes = try readSlice()
         guard bytes.count.isMultiple(of: 2) else {
             throw .invalid("an even number of bytes for 16-bit numbers")
