@@ -1,5 +1,6 @@
-"""A rolling upgrade of three nodes under load, as docs/operations/upgrades.md describes it."""
+"""Upgrades of three nodes, as docs/operations/upgrades.md describes them."""
 
+import json
 import os
 import random
 import threading
@@ -25,6 +26,13 @@ def old():
     require("git", "-C", "old", "checkout", commit)
     require("make", "-C", "old", "release", timeout=3000)
     return os.path.abspath("old/.build/release/grepvine")
+
+
+def shares_protocol(binary):
+    """Whether nodes of the binary can share a cluster with the current ones."""
+    first, second = (max(json.loads(require(each, "version", "--json"))["protocol_versions"])
+                     for each in (binary, BINARY))
+    return first == second
 
 
 class Load:
@@ -86,6 +94,8 @@ def test_no_request_fails_and_no_write_is_lost_in_an_upgrade_and_a_downgrade(new
             require(old, "set", f"old:{number}", value, *flags)
             assert require(old, "get", f"old:{number}", *flags).strip() == value
 
+    if not shares_protocol(old):
+        pytest.skip("this upgrade needs a stop of all nodes")
     cluster = new_cluster(persistent=True)
     first, second, third = cluster.start(3, binary=old)
     load = Load(cluster.members)
@@ -105,3 +115,33 @@ def test_no_request_fails_and_no_write_is_lost_in_an_upgrade_and_a_downgrade(new
         assert_old_command_line_works("in the upgraded cluster")
     for node in cluster.members:
         load.assert_stored_at(node)
+
+
+@pytest.mark.slow
+def test_nodes_of_another_protocol_refuse_each_other_until_all_are_upgraded(new_cluster, old):
+    def upgrade(nodes):
+        assert [node.stop() for node in nodes] == [0] * len(nodes)
+        for node in nodes:
+            node.command[0] = node.binary = BINARY
+            node.start()
+
+    if shares_protocol(old):
+        pytest.skip("this upgrade can be a rolling one")
+    cluster = new_cluster(persistent=True)
+    first, second, third = cluster.start(3, binary=old)
+    load = Load(cluster.members)
+    for _ in range(50):
+        load.run_round()
+    upgrade([third])
+    wait_until("the new node names the remedy", lambda: "stop all nodes" in third.log())
+    wait_until("an old node names the cause", lambda: "unsupported gossip format" in first.log())
+    load.use([first, second])
+    for _ in range(50):
+        load.run_round()
+    upgrade([first, second, third])
+    cluster.await_healthy()
+    for node in cluster.members:
+        load.assert_stored_at(node)
+    for command in ["set key value", "get key", "grep value", "keys", "status", "members",
+                    "topology", "explain key", "stats", "config list", "jobs", "del key"]:
+        require(old, *command.split(), "--server", first.address)

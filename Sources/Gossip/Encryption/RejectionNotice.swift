@@ -13,6 +13,8 @@ package struct RejectionNotice: Hashable, Sendable {
         /// The sender of the notice does not have the key that the datagram was encrypted with.
         case unknownKey = 3
         case otherCluster = 4
+        /// The datagram had the format of an earlier release.
+        case otherRelease = 5
     }
 
     /// The name of the sender's cluster.

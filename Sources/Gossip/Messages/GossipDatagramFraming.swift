@@ -18,12 +18,12 @@ package struct GossipDatagramFraming: Sendable {
 
     /// The datagram format, stored in the fifth byte.
     package enum Format: UInt8, Sendable {
-        case plaintext = 1
-        case encrypted = 2
+        case plaintext = 5
+        case encrypted = 6
         /// A `RejectionNotice`, which lets a sender log why its datagrams are rejected.
-        case notice = 3
+        case notice = 7
         /// A compact plaintext ping or ack (`Heartbeat`).
-        case heartbeat = 4
+        case heartbeat = 8
     }
 
     static let magic: UInt32 = 0x5047_5647  // "GVGP"
@@ -35,6 +35,13 @@ package struct GossipDatagramFraming: Sendable {
         var reader = ByteReader(bytes)
         guard reader.readUInt32() == magic, let number = reader.readUInt8() else { return nil }
         return Format(rawValue: number)
+    }
+
+    /// Whether a datagram has one of the formats of 0.2.0, whose nodes must not become members.
+    package static func isOfEarlierRelease(_ bytes: ArraySlice<UInt8>) -> Bool {
+        var reader = ByteReader(bytes)
+        guard reader.readUInt32() == magic, let number = reader.readUInt8() else { return false }
+        return (1..<Format.plaintext.rawValue).contains(number)
     }
 
     /// The contents of a plaintext datagram, or the reason why it cannot be read.

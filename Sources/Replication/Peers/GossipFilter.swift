@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineGossip
+import GrepvineTransport
 
 /// A gossip datagram that the runtime has authenticated and decrypted.
 package struct DecryptedDatagram: Hashable, Sendable {
@@ -43,6 +44,7 @@ package enum DatagramRejection: String, CaseIterable, Sendable {
     case replayed
     case previousBoot = "previous-boot"
     case otherCluster = "other-cluster"
+    case otherRelease = "other-release"
     case malformed
 }
 
@@ -128,6 +130,11 @@ extension GossipFilter {
             reject(
                 .unencrypted, detail, reply: .encryptionRequired, to: bytes.count, from: address,
                 context)
+        case nil where GossipDatagramFraming.isOfEarlierRelease(bytes[...]):
+            let detail = "\(address) runs an earlier release: \(ProtocolVersion.upgradeAdvice)"
+            reject(
+                .otherRelease, detail, reply: .otherRelease, to: bytes.count, from: address, context
+            )
         default: return true
         }
         return false
@@ -219,6 +226,7 @@ extension GossipFilter {
                 "\(address) accepts only encrypted gossip (--gossip-encryption)"
             case .noKeys: "\(address) has no gossip key"
             case .unknownKey: "\(address) does not have this node's primary gossip key"
+            case .otherRelease: "\(address) runs a later release: \(ProtocolVersion.upgradeAdvice)"
             case .otherCluster:
                 "\(address) belongs to cluster \"\(notice.cluster)\", this node to"
                     + " \"\(context.configuration.cluster)\""

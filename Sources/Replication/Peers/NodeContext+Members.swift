@@ -189,7 +189,7 @@ extension NodeContext {
         }
         if let peer = hello.node { peerConnected(by: peer, hello.bootEpoch) }
         let version =
-            ProtocolVersion.common(protocolVersions(to: hello), hello.protocols)
+            ProtocolVersion.common(ProtocolVersion.supported, hello.protocols)
             ?? ProtocolVersion.supported.upperBound
         var welcome = HandshakeWelcome(
             protocolVersion: version, cluster: configuration.cluster,
@@ -217,14 +217,6 @@ extension NodeContext {
         return true
     }
 
-    /// The protocol versions to offer. Peers are offered no version above the highest that all live
-    /// members support, so a rolling upgrade keeps the old version until the last node is upgraded.
-    private func protocolVersions(to hello: HandshakeHello) -> ClosedRange<UInt16> {
-        hello.role == .node
-            ? ProtocolVersion.usable(among: gossip.commonProtocol)
-            : ProtocolVersion.supported
-    }
-
     private func logRejection(
         _ rejection: GrepvineError, of hello: HandshakeHello, from address: String
     ) {
@@ -245,9 +237,11 @@ extension NodeContext {
     }
 
     private func rejection(of hello: HandshakeHello) -> GrepvineError? {
-        let ours = ProtocolVersion.supported
+        let ours = hello.claimsMembership ? ProtocolVersion.betweenNodes : ProtocolVersion.supported
         guard ProtocolVersion.common(ours, hello.protocols) != nil else {
-            return .unsupportedProtocol(ours: ours, theirs: hello.protocols)
+            let error = GrepvineError.unsupportedProtocol(ours: ours, theirs: hello.protocols)
+            guard hello.claimsMembership else { return error }
+            return .notApplied(error.code, "\(error.message); \(ProtocolVersion.upgradeAdvice)")
         }
         let acceptsAnyCluster = hello.cluster.isEmpty && hello.node == nil
         let isForeign = hello.cluster != configuration.cluster && !acceptsAnyCluster

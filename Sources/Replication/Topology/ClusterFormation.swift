@@ -429,8 +429,8 @@ extension ClusterFormation {
         metadata.zone = context.configuration.zone
         metadata.host = context.configuration.host
         metadata.weight = context.configuration.weight
-        metadata.minProtocolVersion = ProtocolVersion.supported.lowerBound
-        metadata.maxProtocolVersion = ProtocolVersion.supported.upperBound
+        metadata.minProtocolVersion = ProtocolVersion.betweenNodes.lowerBound
+        metadata.maxProtocolVersion = ProtocolVersion.betweenNodes.upperBound
         metadata.clusterID = context.topology?.clusterID ?? NodeID.none
         metadata.topologyEpoch = context.topology?.epoch ?? 0
         metadata.topologyDigest = context.topology?.digest ?? 0

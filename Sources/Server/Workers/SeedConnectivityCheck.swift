@@ -80,6 +80,9 @@ struct SeedConnectivityCheck {
                 let welcome = try? HandshakeWelcome(decoding: body)
             else { return Self.notGrepvine }
             if welcome.node == node { return "is this node itself" }
+            guard ProtocolVersion.betweenNodes.contains(welcome.protocolVersion) else {
+                return "runs an earlier release: \(ProtocolVersion.upgradeAdvice)"
+            }
             return welcome.cluster == cluster
                 ? "reachable over TCP but not over UDP: check firewalls and gossip"
                     + " keys, or try --gossip-packet-size 1200 if large packets are dropped"

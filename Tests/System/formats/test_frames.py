@@ -1,11 +1,12 @@
 """The frames and datagrams that the clients and nodes of every release sent."""
 
+import json
 import socket
 
 import msgpack
 import pytest
 
-from harness import HOST, Connection, wait_until
+from harness import BINARY, HOST, Connection, require, wait_until
 
 from .frames import REJECTED, REQUEST, RESPONSE, WELCOME, Frame, Link
 from .observations import records, replies
@@ -90,8 +91,43 @@ def await_count(node, metric, count):
         value for name, value in node.metrics().items() if name.startswith(metric)), pause=0.01)
 
 
-@pytest.mark.latest
-def test_a_node_understands_recorded_peers(release, lone_member):
+def has_current_protocol(release):
+    current = json.loads(require(BINARY, "version", "--json"))["protocol_versions"]
+    return max(release.version["protocol_versions"]) == max(current)
+
+
+def test_a_node_understands_or_refuses_recorded_peers(release, lone_member):
+    (assert_understands_peers if has_current_protocol(release) else assert_refuses_peers)(
+        release, lone_member)
+
+
+def test_a_node_understands_or_refuses_recorded_gossip(release, lone_member):
+    (assert_understands_gossip if has_current_protocol(release) else assert_refuses_gossip)(
+        release, lone_member)
+
+
+def assert_refuses_peers(release, lone_member):
+    for recorded in release.peers:
+        with Link(lone_member) as link:
+            reply = link.ask(Frame.fromhex(recorded[0]))
+        assert reply.kind == REJECTED and decoded(reply)[0] == "unsupported-protocol"
+        assert "stop all nodes" in decoded(reply)[1]
+    wait_until("the node logs the remedy", lambda: "stop all nodes" in lone_member.log())
+    assert lone_member.metrics()["frames_total"] == 0
+
+
+def assert_refuses_gossip(release, lone_member):
+    with socket.socket(type=socket.SOCK_DGRAM) as sender:
+        for count, datagram in enumerate(release.datagrams, 1):
+            sender.sendto(bytes.fromhex(datagram), (HOST, lone_member.rpc))
+            wait_until("the datagram is rejected", lambda count=count: count == sum(
+                value for name, value in lone_member.metrics().items()
+                if "other-release" in name), pause=0.01)
+    wait_until("the node logs the remedy", lambda: "stop all nodes" in lone_member.log())
+    assert "member-joined" not in lone_member.log()
+
+
+def assert_understands_peers(release, lone_member):
     count = 0
     with Connection(lone_member.resp) as subscriber:
         subscriber.call("SUBSCRIBE", "news")
@@ -110,9 +146,8 @@ def test_a_node_understands_recorded_peers(release, lone_member):
     assert any(b"replicated" in path.read_bytes() for path in lone_member.data.glob("*/*.records"))
 
 
-@pytest.mark.latest
-def test_a_node_understands_recorded_gossip(release, lone_member):
-    assert any(datagram.startswith(b"GVGP\2".hex()) for datagram in release.datagrams), "encrypted"
+def assert_understands_gossip(release, lone_member):
+    assert any(datagram.startswith(b"GVGP\6".hex()) for datagram in release.datagrams), "encrypted"
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
         for count, datagram in enumerate(release.datagrams, 1):
             sender.sendto(bytes.fromhex(datagram), (HOST, lone_member.rpc))

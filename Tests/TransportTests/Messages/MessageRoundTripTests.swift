@@ -111,12 +111,4 @@ struct MessageRoundTripTests {
     func common(ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>, highest: UInt16?) {
         #expect(ProtocolVersion.common(ours, theirs) == highest)
     }
-
-    @Test(
-        "nodes use no protocol version newer than all members support",
-        arguments: [(2, 1...2), (3, 1...3), (4, 1...3), (nil, 1...3)]
-            as [(UInt16?, ClosedRange<UInt16>)])
-    func usableVersions(common: UInt16?, versions: ClosedRange<UInt16>) {
-        #expect(ProtocolVersion.usable(among: common, of: 1...3) == versions)
-    }
 }

@@ -2,7 +2,14 @@ package import GrepvineDistCore
 
 /// The RPC protocol versions that this build supports.
 package enum ProtocolVersion {
-    package static let supported: ClosedRange<UInt16> = 8...8
+    /// The versions between a client and a node. They differ only in the messages between nodes.
+    package static let supported: ClosedRange<UInt16> = 8...9
+    /// The versions between two nodes.
+    package static let betweenNodes: ClosedRange<UInt16> = 9...9
+
+    package static let upgradeAdvice =
+        "nodes of these two releases cannot share a cluster; stop all nodes, and start all with the"
+        + " later release"
 
     /// Returns the highest version in both ranges, or nil if the ranges do not overlap.
     package static func common(
@@ -10,16 +17,6 @@ package enum ProtocolVersion {
     ) -> UInt16? {
         let highest = min(ours.upperBound, theirs.upperBound)
         return highest >= max(ours.lowerBound, theirs.lowerBound) ? highest : nil
-    }
-
-    /// Returns the supported versions up to `common`, the highest version that all members support.
-    /// Returns all supported versions if `common` is unknown or unsupported, as when a member is
-    /// too old.
-    package static func usable(
-        among common: UInt16?, of supported: ClosedRange<UInt16> = supported
-    ) -> ClosedRange<UInt16> {
-        guard let common, supported.contains(common) else { return supported }
-        return supported.lowerBound...common
     }
 }
 
@@ -55,10 +52,11 @@ package struct HandshakeHello: Hashable, Sendable {
     package var claimsMembership: Bool { role == .node || node != nil }
 
     package init(
-        protocols: ClosedRange<UInt16> = ProtocolVersion.supported, role: Role, cluster: String,
+        protocols: ClosedRange<UInt16>? = nil, role: Role, cluster: String,
         clusterID: NodeID? = nil, node: NodeID? = nil, bootEpoch: UInt64 = 0, name: String
     ) {
-        self.protocols = protocols
+        self.protocols =
+            protocols ?? (role == .node ? ProtocolVersion.betweenNodes : ProtocolVersion.supported)
         self.role = role
         self.cluster = cluster
         self.clusterID = clusterID
