@@ -137,8 +137,9 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The fatal error that stopped the event loop, if any.
     package private(set) var failure: String?
     /// Whether the node has stopped because its disk failed. Any other failure is permanent: the
-    /// node was removed from its cluster, or another node has its identity.
-    package var isFailureTemporary: Bool { disk?.hasFailed == true }
+    /// node was removed from its cluster, another node has its identity, or records are lost.
+    package var isFailureTemporary: Bool { disk?.hasFailed == true && !hasLostRecords }
+    private var hasLostRecords = false
     let lifecycle = ServerLifecycle()
     /// The earliest time at which the status is next sampled for `events`.
     var nextStatus = Instant.start
@@ -214,10 +215,14 @@ public final class GrepvineServer: @unchecked Sendable {
         let joinIDFile = try JoinIDFile(configuration)
         configuration.node.staysOut = joinIDFile?.hasLeft(loadState) ?? false
         self.configuration = configuration
-        try stateFile?.write(loadState)
-        let writeAheadLog = try configuration.dataDirectory.map {
-            try WriteAheadLog(directory: $0, owner: loadState.id, policy: configuration.fsync)
+        var progress = log
+        let loaded = try configuration.dataDirectory.map { directory in
+            try WriteAheadLog.load(directory, for: loadState, configuration) {
+                progress.write($0, at: SystemClock.now().wall)
+            }
         }
+        let writeAheadLog = loaded?.log
+        try stateFile?.write(loadState)
         // The node bounds the number of password hashes and of decoded reads itself.
         credentialThread = try Worker("\(name)-logins", wakeup: wakeup)
         decodeThread = try Worker("\(name)-decode", wakeup: wakeup)
@@ -235,21 +240,13 @@ public final class GrepvineServer: @unchecked Sendable {
         } else {
             disk = nil
         }
-        var progress = log
-        // A node that spills values to disk loads log files into only a quarter of its memory
-        // limit. The rest is needed for the keys of the values that stay on disk.
-        let limits = configuration.node.applying(loadState.topology?.settings).limits
-        let memory = limits.maxMemory.map { limits.eviction == .noeviction ? $0 / 4 : $0 }
-        let persisted = try writeAheadLog?.read(memory: memory) {
-            progress.write($0, at: SystemClock.now().wall)
-        }
         var seeded = configuration.node
         seeded.secret = SipHash.Key(
             low: .random(in: .min ... .max), high: .random(in: .min ... .max))
         node = Node(
             configuration: seeded, state: loadState,
             seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
-            persisted: persisted)
+            persisted: loaded?.contents)
         node.context.slice.clock = SystemClock.coarseTime
         try disk?.open(node, now: now.instant)
         startTracing()
@@ -764,6 +761,7 @@ extension GrepvineServer {
             }
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
+        case .recordsLost(let damage): halt(lostRecords: damage)
         case .rejoin(let addresses):
             // The other effects of this boot are performed first.
             let boot = node.context.bootEpoch
@@ -876,6 +874,17 @@ extension GrepvineServer {
         failure = reason
         disk?.halt()
         stopDeadline = now.instant
+    }
+
+    /// Stops the node without further output or a checkpoint, so that no reply depends on the loss,
+    /// and the next start finds it again.
+    private func halt(lostRecords damage: String) {
+        guard let disk, !hasLostRecords else { return }
+        hasLostRecords = true
+        disk.freeze()
+        let error = DataDirectoryError.recordsLost(damage, in: disk.stateFile.directory)
+        logEvent(.error, "records-lost", ["reason": .text(error.description)])
+        halt(error.description)
     }
 
     /// Bytes of unsent output at which a peer connection takes no more frames. Further frames stay

@@ -55,6 +55,7 @@ extension GrepvineServerConfiguration {
         guard try DurableFile.checkDirectory(directory) else { return }
         try DurableFile.checkAccess("\(directory)/lock", isWritten: true)
         let state = try GrepvineServer.loadState(from: directory, node, now: SystemClock.now())
-        try WriteAheadLog.check(directory: directory, owner: state.id)
+        try WriteAheadLog.check(
+            directory: directory, owner: state.id, repairsHeaders: node.startsInRecovery)
     }
 }

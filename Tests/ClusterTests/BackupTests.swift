@@ -185,6 +185,7 @@ extension ClusterTests {
                 _ = try cluster.redis(0).call("SET", "key:7", "value 7")
                 cluster.kill9(0)
                 try Self.corrupt("job 100 ", in: data + "/records")
+                cluster.plans[0].arguments += ["--recover"]
                 try await cluster.restart(0)
                 let redis = try cluster.redis(0)
                 let directory = cluster.directory.path + "/backup"

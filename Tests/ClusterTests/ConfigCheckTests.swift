@@ -12,7 +12,7 @@ extension ClusterTests {
         private static let cases: [(flags: String, damage: String, refusal: String?)] = [
             ("--data d --tls-dir c", "", nil),
             ("--data new", "", nil),
-            ("--data d", "for f in $LOGS; do : > $f; done", nil),
+            ("--data d --recover", "for f in $LOGS; do : > $f; done", nil),
             ("--config f", "echo '{\"expect\": 3}' > f", "--expect requires --seeds"),
             ("--config f", "echo '{\"max-memory\": 1}' > f", "did you mean `max.memory`"),
             ("--listen 0.0.0.0", "", "refusing to listen"),

@@ -18,6 +18,8 @@ package final class Node {
     /// The data that this node stores as an owner. Other modules change it only through `Node`.
     package let replica: LocalReplica
     package let started: Instant
+    /// Whether the node knew its cluster when it started.
+    private let hasStoredTopology: Bool
 
     // The components. Each changes its own state, the context and the replica, and notifies the
     // others through `context.emit`. Each has a row in `visitComponents`.
@@ -138,6 +140,7 @@ package final class Node {
         context.replies.order.secret = tableSecret.high
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
         started = now.instant
+        hasStoredTopology = state.topology != nil
         writes = WritePath(firstID: firstID)
         atomicCommands = AtomicCommandCoordinator(seed: tableSecret.high)
         reads = ReadPath(firstID: firstID, now: now.instant)
@@ -633,6 +636,7 @@ extension Node {
     func adopt(_ new: Topology) {
         guard !configuration.staysOut, formation.accepts(new, context) else { return }
         let old = context.topology
+        if old == nil, !hasStoredTopology { replica.checkForLostDirectory(in: new, context) }
         let changed = old.map(new.partitionsChanged) ?? PartitionSet()
         // The masters of the old topology publish the events that were stored under it.
         distributeChanges()

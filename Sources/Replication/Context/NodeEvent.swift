@@ -128,6 +128,9 @@ package enum NodeEffect {
     case accessChanged
     /// Stops the node immediately with the given reason.
     case halt(String)
+    /// Stops the node before it sends or stores anything more, because the described records are
+    /// corrupt or missing and no other owner has them.
+    case recordsLost(String)
     /// Shuts the node down gracefully, because it has left the cluster.
     case shutDown
     /// Closes all connections and calls `Node.rejoining(through:)`, because this disposable node was

@@ -90,6 +90,42 @@ extension Checkpoint {
     }
 }
 
+/// What a restart needs to find damage.
+extension Checkpoint {
+    /// Notes how many bytes of records each of the checkpoint's files has.
+    package mutating func recordLengths(_ lengths: [UInt64: Int]) {
+        let named = lengths.filter { deadRecords[$0.key] != nil }.mapValues { UInt64($0) }
+        metadataRecords.append(MetadataRecord.fileLengths(named).encoded)
+    }
+
+    /// Notes that the log lacks records, and why, unless the operator has accepted that.
+    package mutating func recordLoss(_ damage: String?) {
+        isComplete = false
+        guard let damage, self.damage == nil else { return }
+        metadataRecords.append(MetadataRecord.damage(damage).encoded)
+    }
+
+    /// Damage that an earlier boot has found, and that no recovery has repaired since.
+    package var damage: String? {
+        for case .damage(let description)? in metadataRecords.map(MetadataRecord.init(decoding:)) {
+            return description
+        }
+        return nil
+    }
+
+    package func durableLog(_ segments: [PersistedSegment], keepsUnsyncedWrites: Bool) -> DurableLog
+    {
+        var end = LogPosition(nextSerial: nextSerial)
+        var lengths: [UInt64: Int] = [:]
+        for record in metadataRecords.compactMap(MetadataRecord.init(decoding:)) {
+            if case .logEnd(let position) = record { end = position }
+            if case .fileLengths(let all) = record { lengths = all.mapValues { Int(clamping: $0) } }
+        }
+        return DurableLog(
+            segments, after: end, lengths: lengths, keepsUnsyncedWrites: keepsUnsyncedWrites)
+    }
+}
+
 /// The log segments and checkpoint that a previous boot left in the data directory.
 package struct PersistedLogContents: Sendable {
     package var segments: [PersistedSegment]
@@ -100,6 +136,8 @@ package struct PersistedLogContents: Sendable {
     /// Whether a sync failed or the machine stopped, so that any unsynced record may be missing
     /// although later ones are not.
     package var mayLackUnsyncedRecords: Bool
+    /// Names the files whose records are corrupt or missing, other than by a torn end of the log.
+    package var damage: String?
 
     package init(
         segments: [PersistedSegment], checkpoint: Checkpoint?, isIntact: Bool,

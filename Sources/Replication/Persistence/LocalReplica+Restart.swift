@@ -47,7 +47,11 @@ extension NodeContext {
     package func distrust(_ log: inout PersistedLogContents?, in topology: Topology) {
         forgetVotes()
         log?.isIntact = false
-        if log?.checkpoint?.wasCleanShutdown == false { log?.mayLackUnsyncedRecords = true }
+        // To end the log at a damaged record would discard the only copy of the later ones.
+        let keepsAll = log?.damage != nil && topology.hasSoleOwner(id)
+        if log?.checkpoint?.wasCleanShutdown == false, !keepsAll {
+            log?.mayLackUnsyncedRecords = true
+        }
         let hint =
             topology.maxOwnersPerPartition > 1
             ? "the node recovers from the other replicas before it counts towards quorums; remove"

@@ -31,6 +31,10 @@ enum MetadataRecord: Hashable {
     case logEnd(LogPosition)
     /// A root among the `WithheldRecords`. Only in checkpoints.
     case withheldRoot(Record)
+    /// The bytes of records in each log file, by its serial number. Only in checkpoints.
+    case fileLengths([UInt64: UInt64])
+    /// The description of damage that recovery has yet to repair. Only in checkpoints.
+    case damage(String)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
@@ -62,6 +66,8 @@ enum MetadataRecord: Hashable {
             bytes.write(13 as UInt8)
             bytes.write(raw: notices)
         case .clock(let clock): bytes.write(case: 5, clock)
+        case .fileLengths(let lengths): bytes.write(case: 14, lengths)
+        case .damage(let description): bytes.write(case: 15, description)
         }
         return bytes.bytes
     }
@@ -112,6 +118,8 @@ enum MetadataRecord: Hashable {
         case 11: return try .released(body.read(), body.readRestOfKey())
         case 12: return try .fulfilled(body.read(), body.readRestOfKey())
         case 13: return .evictedRecords(try body.readRest())
+        case 14: return .fileLengths(try body.read())
+        case 15: return .damage(try body.read())
         default: throw MalformedMessage()
         }
     }

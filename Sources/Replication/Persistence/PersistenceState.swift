@@ -7,6 +7,10 @@ import GrepvineStorage
 struct PersistenceState {
     /// Whether every write and promise that the previous boot acknowledged was found on disk.
     private(set) var isIntact = false
+    /// Whether the log had every acknowledged write, except for those that a power failure loses.
+    private(set) var startedComplete = false
+    /// Describes corrupt or missing records, until they are recovered or their loss is accepted.
+    var damage: String?
     /// An upper bound on the timestamps stored before this restart. Valid only if all acknowledged
     /// writes were found on disk (`isIntact`).
     private(set) var restoredClock = HybridTimestamp(rawValue: 0)
@@ -66,7 +70,11 @@ extension PersistenceState {
         }
         store.removeVersions(before: loaded.valueless)
         let checkpoint = persisted.checkpoint
-        isIntact = persisted.isIntact && loaded.corrupt.isEmpty
+        isIntact = persisted.isIntact && loaded.corrupt.isEmpty && persisted.damage == nil
+        if !context.configuration.startsInRecovery {
+            damage = persisted.damage
+            startedComplete = checkpoint?.isComplete == true && damage == nil
+        }
         metadataSequence = max(
             checkpoint?.metadataSequence ?? 0, loaded.metadataRecords.map(\.number).max() ?? 0)
         metadataSequence = min(metadataSequence, 1 << 63)  // Leaves room for increments.
@@ -119,9 +127,9 @@ extension PersistenceState {
     ) {
         let hint =
             isExpected
-            ? "the records will be recovered from other replicas; unless the machine crashed or"
+            ? "the records are lost unless another replica has them; unless the machine crashed or"
                 + " the directory is a copy, check this disk"
-            : "the records will be recovered from other replicas; check this disk"
+            : "the records are lost unless another replica has them; check this disk"
         if !isExpected { context.metrics.antiEntropy.corruptRecords += 1 }
         context.log(
             isExpected ? .warning : .error, "records-corrupt",
@@ -154,7 +162,7 @@ extension PersistenceState {
         case .progress(let marker, let member):
             let isOwn = member == context.id
             context.progress.restore(marker, of: member, isOwn: isOwn)
-        case .logEnd: break
+        case .logEnd, .fileLengths, .damage: break
         case .withheldRoot(let root):
             withheld.insert(root, isReceived: false)
             context.clock.advance(root.version.clock)
@@ -279,6 +287,8 @@ extension PersistenceState {
         records += promises.provisionalKeys.map { .provisional($0) }
         if let loggedEvictions { records.append(loggedEvictions) }
         records += [.clock(context.clock.latest), .logEnd(store.logEnd)]
+        if isComplete { damage = nil }
+        if let damage { records.append(.damage(damage)) }
         records += withheld.loggedRoots.map { .withheldRoot($0) }
         records.append(.progress(context.progress.own, of: context.id))
         records += context.progress.peers.sorted { $0.key < $1.key }

@@ -1270,7 +1270,7 @@ extension LocalReplica {
     }
 
     /// Verifies every record of a partition. If one was corrupt, the caller must call
-    /// `markDataLost`.
+    /// `markDamaged`.
     func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
 
     /// Starts the recovery of partitions from which corrupt records were dropped.
@@ -1279,8 +1279,22 @@ extension LocalReplica {
         for partition in corrupt {
             context.log(.error, "record-corrupt", ["partition": .count(partition.number)])
             context.markDirty(partition)
-            markDataLost(partition, context)
+            markDamaged(partition, context)
         }
+    }
+
+    /// Starts the recovery of a partition from which corrupt records were dropped, or stops a node
+    /// whose data directory has its only replica.
+    func markDamaged(_ partition: Partition, _ context: NodeContext) {
+        if isPersistent, !context.configuration.startsInRecovery {
+            let damage =
+                persistence.damage ?? "a record of partition \(partition.number) is corrupt"
+            persistence.damage = damage
+            if context.topology?.establishedOwners(of: partition) == [context.id] {
+                context.perform(.recordsLost(damage))
+            }
+        }
+        markDataLost(partition, context)
     }
 
     /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,

@@ -19,13 +19,12 @@ package struct BackupWriter {
     /// Creates `directory`, or uses an existing one if it is empty.
     package init(_ directory: String) throws(DataDirectoryError) {
         self.directory = directory
-        if mkdir(directory, 0o700) != 0 {
-            guard errno == EEXIST else { throw DataDirectoryError.system("create", directory) }
-            guard try DurableFile.names(in: directory).isEmpty else {
-                throw DataDirectoryError(
-                    description: "\(directory) is not empty; choose a new directory")
-            }
+        try DurableFile.createDirectory(directory)
+        guard try DurableFile.names(in: directory).isEmpty else {
+            throw DataDirectoryError(
+                description: "\(directory) is not empty; choose a new directory")
         }
+        // Of two backups into one directory, only one gets past this. The manifest syncs the entry.
         guard mkdir(records, 0o700) == 0 else { throw .system("create", records) }
     }
 

@@ -98,6 +98,9 @@ final class DiskWriter {
     /// Ends routine fsyncs and checkpoints. The shutdown will not count as clean.
     func halt() { isHalted = true }
 
+    /// Ends all writes and all output, as a failure does, although the disk works.
+    func freeze() { hasFailed = true }
+
     /// Records a failed write to the data directory. Every later `write` returns false.
     func fail(_ error: DataDirectoryError) {
         wal.newFiles.invalidate()
@@ -355,6 +358,7 @@ final class DiskWriter {
         checkpoint.machineBootID = WriteAheadLog.machineBootID
         checkpoint.wasSynced = wal.policy == .always
         checkpoint.wasCleanShutdown = isClosed
+        checkpoint.recordLengths(wal.lengths)
         return (checkpoint, freed)
     }
 

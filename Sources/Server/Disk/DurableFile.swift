@@ -47,9 +47,32 @@ enum DurableFile {
         return .otherFormat(path, magic)
     }
 
-    /// Creates a directory that only its owner can use, unless it exists.
+    /// Reads at an offset until the buffer is full or the file ends, and returns the number of bytes.
+    /// A single call of pread may return fewer.
+    static func read(
+        into buffer: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: Int,
+        _ path: String
+    ) throws(DataDirectoryError) -> Int {
+        var done = 0
+        while done < buffer.count {
+            let count = pread(
+                descriptor, buffer.baseAddress! + done, buffer.count - done, off_t(offset + done))
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else { throw DataDirectoryError.system("read", path) }
+            guard count > 0 else { break }
+            done += count
+        }
+        return done
+    }
+
+    /// Creates a directory that only its owner can use, unless it exists, and syncs its entry.
     static func createDirectory(_ path: String) throws(DataDirectoryError) {
-        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw .system("create", path) }
+        let isNew = mkdir(path, 0o700) == 0
+        guard isNew || errno == EEXIST else { throw .system("create", path) }
+        // Whoever created an existing directory may not have synced it. A parent that this process
+        // cannot read or write may be on a file system that cannot sync.
+        let parent = path + "/.."
+        if access(parent, R_OK | W_OK) == 0 { try sync(parent) } else if isNew { Glibc.sync() }
     }
 
     /// Returns the names of a directory's entries, unsorted.
@@ -192,7 +215,17 @@ extension DataDirectoryError {
         return DataDirectoryError(
             description: "\(path) has the format \(name) of another release, and was not changed;"
                 + " use that release or a later one, or run `grepvine backup create` with that"
-                + " release and `grepvine restore` into a new cluster")
+                + " release and `grepvine restore` into a new cluster",
+            isPermanent: true)
+    }
+
+    /// The error for corrupt or missing records that no other owner has.
+    static func recordsLost(_ damage: String, in directory: String) -> DataDirectoryError {
+        DataDirectoryError(
+            description: "\(directory) is damaged, and no other replica has its records: \(damage);"
+                + " restore the directory or a backup, or start once with --recover to accept the"
+                + " loss, after which keys may be missing or have older values",
+            isPermanent: true)
     }
 
     static func corrupt(_ path: String) -> DataDirectoryError {

@@ -29,8 +29,49 @@ package struct RecordFile: Sendable {
 
     static func corruptHeader(_ path: String) -> DataDirectoryError {
         DataDirectoryError(
-            description: "\(path) has a corrupt header; remove the file, and the node will recover"
-                + " its records from other replicas")
+            description: "\(path) has a corrupt header; start once with --recover, and the node"
+                + " will write a new one and load the valid records",
+            isPermanent: true)
+    }
+
+    /// Replaces a corrupt or missing header with the one that the file's name and size imply.
+    static func repairHeader(_ path: String, _ serial: UInt64, _ owner: NodeID)
+        throws(DataDirectoryError)
+    {
+        let descriptor = open(path, O_RDWR | O_CLOEXEC)
+        guard descriptor >= 0 else { throw DataDirectoryError.system("open", path) }
+        defer { close(descriptor) }
+        guard try Header(descriptor, path, toleratesCorruption: true)?.isCorrupt != false else {
+            return
+        }
+        let size = try fileSize(descriptor, path)
+        let capacity = size - SegmentFileFormat.headerSize - MemorySegment.padding
+        guard capacity > 0 else { return }
+        guard DurableFile.write(header(serial, owner, capacity), to: descriptor),
+            fdatasync(descriptor) == 0
+        else { throw DataDirectoryError.system("write", path) }
+    }
+
+    private static func fileSize(_ descriptor: Int32, _ path: String) throws(DataDirectoryError)
+        -> Int
+    {
+        var status = stat()
+        guard fstat(descriptor, &status) == 0 else { throw .system("read the size of", path) }
+        return Int(status.st_size)
+    }
+
+    /// Fills a buffer from a file of the given size. An end before that size is an I/O error, and
+    /// must not pass for missing records.
+    private static func read(
+        into buffer: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: Int,
+        _ path: String, size: Int
+    ) throws(DataDirectoryError) {
+        let count = try DurableFile.read(into: buffer, from: descriptor, at: offset, path)
+        guard count == buffer.count || offset + count >= size else {
+            throw DataDirectoryError(
+                description: "cannot read \(path): it ends after \(offset + count) of \(size) bytes"
+            )
+        }
     }
 
     /// Loads a file. Returns nil if the file was created but its header was never written.
@@ -46,7 +87,9 @@ package struct RecordFile: Sendable {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw DataDirectoryError.system("open", path) }
         defer { close(descriptor) }
-        guard let header = try Header(descriptor, path, isBackup: isBackup) else { return nil }
+        guard let header = try Header(descriptor, path, toleratesCorruption: isBackup) else {
+            return nil
+        }
         let serial = header.serial
         let length = header.fileSize
         owner = header.owner
@@ -62,11 +105,10 @@ package struct RecordFile: Sendable {
             else { throw DataDirectoryError.system("map", path) }
             // Read the file once, so that an I/O error is thrown now instead of raising SIGBUS
             // later.
-            var chunk = [UInt8](repeating: 0, count: 1 << 20)
+            let chunk = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 1)
+            defer { chunk.deallocate() }
             for offset in stride(from: 0, to: length, by: chunk.count) {
-                guard pread(descriptor, &chunk, chunk.count, off_t(offset)) >= 0 else {
-                    throw DataDirectoryError.system("read", path)
-                }
+                try Self.read(into: chunk, from: descriptor, at: offset, path, size: length)
             }
             records = PersistedSegment(serial: serial, segment: segment, isCold: true)
             return
@@ -74,16 +116,9 @@ package struct RecordFile: Sendable {
         guard let segment = MemorySegment(bytes: bytes) else {
             throw DataDirectoryError(description: "cannot load \(path): out of memory")
         }
-        var offset = 0
-        while offset < segment.buffer.count {
-            let count = pread(
-                descriptor, segment.buffer.baseAddress! + offset, segment.buffer.count - offset,
-                off_t(SegmentFileFormat.headerSize + offset))
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw DataDirectoryError.system("read", path) }
-            guard count > 0 else { break }
-            offset += count
-        }
+        try Self.read(
+            into: segment.buffer, from: descriptor, at: SegmentFileFormat.headerSize, path,
+            size: length)
         records = PersistedSegment(serial: serial, segment: segment)
     }
 }
@@ -100,29 +135,32 @@ extension RecordFile {
         let isCorrupt: Bool
 
         /// Reads the header of a log file. Returns nil if it was never written.
-        init?(_ path: String) throws(DataDirectoryError) {
+        init?(_ path: String, toleratesCorruption: Bool) throws(DataDirectoryError) {
             let descriptor = open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else { throw DataDirectoryError.system("open", path) }
             defer { close(descriptor) }
-            try self.init(descriptor, path, isBackup: false)
+            try self.init(descriptor, path, toleratesCorruption: toleratesCorruption)
         }
 
-        fileprivate init?(_ descriptor: Int32, _ path: String, isBackup: Bool)
+        fileprivate init?(_ descriptor: Int32, _ path: String, toleratesCorruption: Bool)
             throws(DataDirectoryError)
         {
-            var header = [UInt8](repeating: 0, count: SegmentFileFormat.headerSize)
-            let count = pread(descriptor, &header, SegmentFileFormat.headerSize, 0)
-            guard count >= 0 else { throw DataDirectoryError.system("read", path) }
-            guard count == header.count, header.contains(where: { $0 != 0 }) else { return nil }
+            let length = try RecordFile.fileSize(descriptor, path)
+            guard length >= SegmentFileFormat.headerSize else { return nil }
+            let buffer = UnsafeMutableRawBufferPointer.allocate(
+                byteCount: SegmentFileFormat.headerSize, alignment: 1)
+            defer { buffer.deallocate() }
+            try RecordFile.read(into: buffer, from: descriptor, at: 0, path, size: length)
+            var header = Array(buffer)
+            guard header.contains(where: { $0 != 0 }) else { return nil }
             let isValid =
                 header[40..<44].reversed().reduce(0) { $0 << 8 | UInt32($1) }
                 == WriteAheadLog.checksum(Array(header.prefix(40)))
-            var status = stat()
-            let length = fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
             isCorrupt = !isValid
             if !isValid {
-                guard isBackup, length > SegmentFileFormat.headerSize + MemorySegment.padding else {
-                    throw RecordFile.corruptHeader(path)
+                guard toleratesCorruption else { throw RecordFile.corruptHeader(path) }
+                guard length > SegmentFileFormat.headerSize + MemorySegment.padding else {
+                    return nil
                 }
                 header = RecordFile.header(
                     0, NodeID(high: 0, low: 0),

@@ -25,6 +25,8 @@ package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
     /// Whether the disk or a quota was full.
     var isOutOfSpace = false
     var isOutOfDescriptors = false
+    /// Whether the files themselves are the cause, so that every start will fail in the same way.
+    package var isPermanent = false
 
     /// Whether the disk works, so that the operation may be tried again.
     var isTransient: Bool { isOutOfSpace || isOutOfDescriptors }
@@ -71,6 +73,11 @@ final class StateFile: @unchecked Sendable {
         if let state = earlier.flatMap(StateMigration.state) { return state }
         throw DurableFile.otherFormat(of: bytes, at: path, known: [magic, StateMigration.magic])
             ?? .corrupt(path)
+    }
+
+    /// Returns the magic bytes of the file, or nil if it does not exist.
+    static func magic(in directory: String) throws(DataDirectoryError) -> [UInt8]? {
+        try DurableFile.read("\(directory)/state", atMost: maxSize).map { Array($0.prefix(8)) }
     }
 
     func write(_ state: PersistedNodeState, progress: () -> Void = {}) throws(DataDirectoryError) {

@@ -38,6 +38,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private var lastAllocationFailure: (reason: DataDirectoryError, size: Int, time: Instant)?
     /// Size of each log file in bytes, by the file's serial number.
     private var sizes: [UInt64: Int] = [:]
+    /// Bytes of records in each log file. A checkpoint keeps them, so that a restart can tell a
+    /// damaged last record from a torn write.
+    private(set) var lengths: [UInt64: Int] = [:]
+    /// The files that `read` has found without a header or truncated, and whether any was missing.
+    private var faults: (empty: [UInt64], truncated: [UInt64], isAnyMissing: Bool) = ([], [], false)
     /// Offset up to which each log file has been written or zero-filled. An fsync of data below
     /// that offset is a third faster, because no file system metadata changes.
     private var zeroFilledEnd: [UInt64: Int] = [:]
@@ -250,6 +255,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             guard failed == nil, let descriptor = descriptors[serial] else { return }
             unsynced.insert(serial)
             bytesWritten += UInt64(bytes.count)
+            lengths[serial] = max(lengths[serial] ?? 0, offset + bytes.count)
             let start = SegmentFileFormat.headerSize + offset
             guard write(bytes, to: descriptor, at: start),
                 policy != .always || zeroFill(serial, descriptor, after: start + bytes.count)
@@ -350,6 +356,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     func release(_ serial: UInt64) -> Int32? {
         unsynced.remove(serial)
         sizes[serial] = nil
+        lengths[serial] = nil
         zeroFilledEnd[serial] = nil
         return descriptors.removeValue(forKey: serial)
     }
@@ -357,33 +364,38 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
 /// Crash recovery: loads the log and the checkpoint of the previous boot.
 extension WriteAheadLog {
-    /// Loads all log files and the checkpoint. Returns nil if there are no log files.
+    /// Loads all log files and the checkpoint. Returns nil if there is none of them. Damaged files
+    /// stay as they are until `repair`.
     ///
     /// - Parameters:
     ///   - memory: Budget in bytes for loading the newest files into memory. Older files are mapped
     ///     and read on demand. Nil loads all files.
+    ///   - repairsHeaders: Whether to replace corrupt headers of files, instead of throwing.
     ///   - log: Receives errors and, during a long recovery, progress events.
     func read(
-        memory: Int?, _ log: (LogEvent) -> Void
+        memory: Int?, repairsHeaders: Bool = false, _ log: (LogEvent) -> Void
     ) throws(DataDirectoryError) -> PersistedLogContents? {
         var serials = try DurableFile.names(in: directory).compactMap(SegmentFileFormat.serial)
-        guard !serials.isEmpty else { return nil }
         let checkpointPath = "\(directory)/\(Self.checkpointFileName)"
         let checkpoint = try Self.checkpoint(at: checkpointPath, of: owner)
+        guard checkpoint != nil || !serials.isEmpty else { return nil }
         if checkpoint == nil {
             // The node still loads its log files, but must recover from other replicas before it
             // counts towards quorums.
             log(
                 LogEvent(
                     .error, "checkpoint-corrupt", ["file": .text(checkpointPath)],
-                    hint: "the checkpoint is missing or corrupt; deleted keys may reappear if no"
-                        + " other replica is available"))
+                    hint: "\(checkpointFault); deleted keys may reappear if no other replica has"
+                        + " their tombstones"))
         }
+        let expected = try expectedFiles(checkpoint, log)
         // The previous boot may have stopped before the checkpoint's rename was durable.
         try Self.sync(directoryDescriptor, in: directory)
         for serial in serials where checkpoint?.isObsolete(serial) == true { unlink(path(serial)) }
         serials.removeAll { checkpoint?.isObsolete($0) == true }
-        let expected = try expectedFiles(checkpoint, log)
+        for serial in serials where repairsHeaders {
+            try RecordFile.repairHeader(path(serial), serial, owner)
+        }
         // A clean shutdown synced its files. Any other file is from a startup that did not finish.
         let isClean = checkpoint?.wasCleanShutdown == true
         for serial in serials where !isClean || expected?.contains(serial) != true {
@@ -392,7 +404,6 @@ extension WriteAheadLog {
         var segments: [PersistedSegment] = []
         var lastProgressLog = SystemClock.now().instant
         var memoryBudget = memory ?? .max
-        var isTruncated = false
         serials.sort(by: >)
         for start in stride(from: 0, to: serials.count, by: Self.readBatchSize) {
             let batch = serials[start..<min(start + Self.readBatchSize, serials.count)]
@@ -403,13 +414,13 @@ extension WriteAheadLog {
             for (serial, result) in zip(batch, Self.read(files)) {
                 guard let file = try result.get() else {
                     // The file was never written, or it was emptied and counts as missing below.
-                    unlink(path(serial))
+                    faults.empty.append(serial)
                     continue
                 }
                 try register(file, serial)
                 segments.append(file.records)
                 guard file.missingBytes > 0 else { continue }
-                isTruncated = true
+                faults.truncated.append(serial)
                 log(
                     LogEvent(
                         .error, "records-missing",
@@ -417,8 +428,8 @@ extension WriteAheadLog {
                             "file": .text(SegmentFileFormat.name(serial)),
                             "bytes": .count(file.missingBytes),
                         ],
-                        hint: "the file is truncated; its records will be recovered from other"
-                            + " replicas"))
+                        hint: "the file is truncated; its records are lost unless another replica"
+                            + " has them"))
             }
             let now = SystemClock.now().instant
             if now - lastProgressLog > .seconds(1) {
@@ -432,8 +443,7 @@ extension WriteAheadLog {
         let found = Set(segments.map(\.serial))
         let missing = expected?.subtracting(found).sorted() ?? []
         if let first = missing.first {
-            // A new file may reuse the serial number before the startup checkpoint is written.
-            newFiles.invalidate()
+            faults.isAnyMissing = true
             log(
                 LogEvent(
                     .error, "records-missing",
@@ -441,15 +451,76 @@ extension WriteAheadLog {
                         "files": .count(missing.count),
                         "first": .text(SegmentFileFormat.name(first)),
                     ],
-                    hint: "files are missing; their records will be recovered from other replicas"))
+                    hint:
+                        "files are missing; their records are lost unless another replica has them"
+                ))
         }
         let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
         let hasRebooted =
             Self.machineBootID.isEmpty || checkpoint?.machineBootID != Self.machineBootID
-        return PersistedLogContents(
+        var contents = PersistedLogContents(
             segments: segments, checkpoint: checkpoint,
-            isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated,
+            isIntact: isIntact && expected != nil && missing.isEmpty && faults.truncated.isEmpty,
             mayLackUnsyncedRecords: !isClean && (expected == nil || hasRebooted))
+        contents.damage = damage(in: contents, expected: expected ?? [])
+        return contents
+    }
+
+    /// Says why `read` has found no checkpoint.
+    var checkpointFault: String {
+        let path = "\(directory)/\(Self.checkpointFileName)"
+        let other = (try? Self.checkpoint(at: path)).map { "belongs to node \($0.owner)" }
+        let reason = access(path, F_OK) == 0 ? other ?? "is corrupt" : "is missing"
+        return "records/\(Self.checkpointFileName) \(reason)"
+    }
+
+    /// Describes the records that are corrupt or missing; nil if there are none.
+    private func damage(in contents: PersistedLogContents, expected: Set<UInt64>) -> String? {
+        guard let checkpoint = contents.checkpoint else { return checkpointFault }
+        let durable = checkpoint.durableLog(
+            contents.segments,
+            keepsUnsyncedWrites: !checkpoint.wasCleanShutdown && !contents.mayLackUnsyncedRecords)
+        var findings: [UInt64: String] = [:]
+        for file in contents.segments {
+            findings[file.serial] = durable.firstDamage(in: file).map {
+                "is corrupt at offset \(SegmentFileFormat.headerSize + $0)"
+            }
+        }
+        for serial in faults.truncated where durable.requires(serial) {
+            findings[serial] = "is truncated"
+        }
+        let named = expected.union(checkpoint.deadRecords.keys).union(durable.newFiles)
+        for serial in named.subtracting(contents.segments.map(\.serial))
+        where durable.requires(serial) {
+            findings[serial] = faults.empty.contains(serial) ? "has no header" : "is missing"
+        }
+        guard !findings.isEmpty else { return checkpoint.damage }
+        let listed = findings.sorted { $0.key < $1.key }.prefix(Self.maxListedFiles)
+            .map { "records/\(SegmentFileFormat.name($0.key)) \($0.value)" }
+        let others = findings.count - listed.count
+        return listed.joined(separator: ", ") + (others > 0 ? ", and \(others) more files" : "")
+    }
+
+    private static let maxListedFiles = 8
+
+    /// Prepares the files from `read` for a node that will recover, or that accepts its loss.
+    /// Loading erases the traces of damage, so the checkpoint has to record it first.
+    func repair(_ contents: PersistedLogContents, acceptsLoss: Bool) throws(DataDirectoryError) {
+        if let damage = contents.damage, var checkpoint = contents.checkpoint {
+            checkpoint.recordLoss(acceptsLoss ? nil : damage)
+            beginCheckpoint(checkpoint)
+            try DiskThread.replaceCheckpoint(checkpoint, in: directory, progress: {})
+            endCheckpoint(isWritten: true, now: SystemClock.now().instant)
+        }
+        // A new file may reuse a serial number before the startup checkpoint is written.
+        if faults.isAnyMissing { newFiles.invalidate() }
+        for serial in faults.empty { unlink(path(serial)) }
+        for serial in faults.truncated {
+            guard let size = sizes[serial], truncate(path(serial), off_t(size)) == 0 else {
+                throw DataDirectoryError.system("extend", path(serial))
+            }
+            try syncInheritedFile(serial, dropsCache: false)
+        }
     }
 
     /// Returns the serial numbers of the files that the previous boot left, or nil if they are
@@ -466,8 +537,8 @@ extension WriteAheadLog {
         log(
             LogEvent(
                 .error, "records-missing", ["file": .text(NewFileList.fileName)],
-                hint: "the disk failed, or the list of log files is missing or corrupt; lost"
-                    + " records will be recovered from other replicas"))
+                hint: "the disk failed, or the list of log files is missing or corrupt;"
+                    + " unsynced records are lost unless another replica has them"))
         return nil
     }
 
@@ -515,6 +586,7 @@ extension WriteAheadLog {
         try Self.check(
             path(serial), isOwnedBy: file.owner, serial: file.records.serial, (owner, serial))
         sizes[serial] = SegmentFileFormat.headerSize + file.records.segment.footprint
+        lengths[serial] = file.records.tail
     }
 
     private func size(_ serial: UInt64) -> Int {
@@ -533,7 +605,9 @@ extension WriteAheadLog {
 extension WriteAheadLog {
     /// Throws if recovery would refuse the log in a data directory. It reads only file headers, and
     /// tolerates a running node that adds and deletes files.
-    static func check(directory: String, owner: NodeID) throws(DataDirectoryError) {
+    static func check(directory: String, owner: NodeID, repairsHeaders: Bool)
+        throws(DataDirectoryError)
+    {
         let records = directory + "/records"
         guard try DurableFile.checkDirectory(records) else { return }
         let checkpointPath = "\(records)/\(checkpointFileName)"
@@ -542,7 +616,9 @@ extension WriteAheadLog {
         for serial in serials.sorted(by: >) {
             let path = "\(records)/\(SegmentFileFormat.name(serial))"
             do throws(DataDirectoryError) {
-                guard let header = try RecordFile.Header(path) else { continue }
+                guard let header = try RecordFile.Header(path, toleratesCorruption: repairsHeaders),
+                    !header.isCorrupt
+                else { continue }
                 try check(path, isOwnedBy: header.owner, serial: header.serial, (owner, serial))
             } catch {
                 // Recovery deletes an obsolete file without reading it.

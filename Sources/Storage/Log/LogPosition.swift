@@ -23,8 +23,19 @@ package struct LogPosition: Hashable, Sendable {
             && serial != unspillable.serial && serial != compressed.serial
     }
 
+    var openFiles: [Extent] { [head, main, unspillable, compressed] }
+
     func precedes(_ other: LogPosition) -> Bool {
         (nextSerial, head.length) < (other.nextSerial, other.head.length)
+    }
+}
+
+extension LogPosition {
+    /// The end of a log that has no open file.
+    package init(nextSerial: UInt64) {
+        self.init(
+            nextSerial: nextSerial, head: Extent(), main: Extent(), unspillable: Extent(),
+            compressed: Extent())
     }
 }
 

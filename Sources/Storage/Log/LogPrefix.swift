@@ -24,7 +24,7 @@ package struct LogPrefix {
             }
         }
         self.synced = synced
-        for open in [synced.head, synced.main, synced.unspillable, synced.compressed] {
+        for open in synced.openFiles {
             lengths[open.serial] = open.length
         }
         let files = Dictionary(segments.map { ($0.serial, $0) }) { first, _ in first }

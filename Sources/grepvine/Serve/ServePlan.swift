@@ -43,6 +43,8 @@ struct ServePlan {
             }
             if let parent { try PerCoreDataDirectory.recordCoreCount(parent, cores: nodes.count) }
             return servers
+        } catch let error as DataDirectoryError where error.isPermanent {
+            throw CommandError("\(error)")
         } catch {
             throw CommandError("\(error)", .temporaryFailure)
         }

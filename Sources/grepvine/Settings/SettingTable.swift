@@ -84,7 +84,8 @@ extension Setting {
         Setting(
             key: "recover", .toggle, to: \.node.startsInRecovery, .storage, for: serveCommands,
             "Treat the data directory as an old copy, such as a restored snapshot: recover from "
-                + "the other replicas before counting towards any quorum."),
+                + "the other replicas before counting towards any quorum. Also accepts the loss of "
+                + "corrupt or missing records that no other replica has."),
         Setting(
             key: "grep.index", .choice(["on", "off"]), to: \.node.indexesForGrep, .storage,
             "Whether to index data that has stopped changing, to speed up grep. Takes memory of "

@@ -422,6 +422,8 @@ extension Simulator {
             }
             rejoin(machine, process, through: addresses)
         case .restart(let state): process.node = process.node.restarting(as: state)
+        // The simulated operator has wiped the disk, and accepts the loss.
+        case .recordsLost: break
         case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
         case .log(let event):
             // A member drops its records when its lease ends, and when the next begins (rule M7).

@@ -85,7 +85,7 @@ package struct AntiEntropy {
                 "digest": .text(outcome.isMiscounted ? "corrected" : "valid"),
             ])
         markDirty(partition, context)
-        if outcome.corrupt > 0 { replica.markDataLost(partition, context) }
+        if outcome.corrupt > 0 { replica.markDamaged(partition, context) }
     }
 }
 

@@ -36,6 +36,7 @@ extension LocalReplica {
         if !reply.isRecovering { assertMayVote(on: partition) }
         reply.isServingClients = context.isServingClients
         reply.resetLimit = resetLimit
+        reply.condition = condition(of: partition, context)
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
         defer {
             costlyInvariant(
@@ -107,6 +108,7 @@ extension LocalReplica {
             return records.count + reply.skippedKeys.count * 8 < limit
         }
         dropCorrupt(corrupt, context)
+        reply.condition = condition(of: partition, context)
         if request.purpose == .recovery {
             context.metrics.syncBytes += UInt64(records.count)
         } else {

@@ -72,7 +72,7 @@ struct EvictionList: WireValue {
 struct RecoveryPullReplyMessage: RecordPageMessage, WireStruct {
     static let layout = WireLayout(
         Self.init, \.status, \.next, \.isRecovering, \.horizon, \.evictions, \.isServingClients,
-        \.withholdsRoots, \.skippedKeys, \.resetLimit)
+        \.withholdsRoots, \.skippedKeys, \.resetLimit, \.condition)
 
     /// What the sender has found.
     enum Status: UInt8, WireValue {
@@ -103,4 +103,5 @@ struct RecoveryPullReplyMessage: RecordPageMessage, WireStruct {
     var skippedKeys: [UInt64] = []
     /// The sender's `ReplicaRecovery.limitOfLostWrites`.
     var resetLimit: HybridTimestamp?
+    var condition = LogCondition.complete
 }

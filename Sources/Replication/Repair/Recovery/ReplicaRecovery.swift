@@ -26,6 +26,7 @@ package struct ReplicaRecovery {
     private var queued: Set<PullTask> = []
     var active: [UInt64: PartitionPull] = [:]
     private var windows = PullWindows()
+    private var losses = LossDetector()
     /// The partitions whose latest recovery pull was rejected for lack of memory or disk space.
     private var outOfSpace = PartitionSet()
     package var moves = MovePulls()
@@ -389,6 +390,12 @@ extension ReplicaRecovery {
             message.status != .draining && (pull.purpose == .recovery || !message.isRecovering),
             rule: "M3", "a copy of \(pull.partition) counts, although its source may lack writes")
         mergeEvictionHistory(message, &pull, context, replica)
+        if pull.purpose == .recovery,
+            !losses.admitsCopy(of: pull.partition, from: peer, message.condition, context, replica)
+        {
+            pull.isFullyMerged = false
+            nextRetry = min(nextRetry, context.now.instant + context.timeouts.operation)
+        }
         if pull.isFullyMerged, pull.purpose == .recovery {
             completePull(&pull, isPeerInSync: !message.isRecovering, context, replica)
         }
@@ -625,6 +632,7 @@ extension ReplicaRecovery {
 
     /// Retries the moves that have failed. Must be called periodically.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        losses.tick(context, replica)
         replica.moves.isUnderLoad =
             context.topology?.plan != nil && moves.pacer.isUnderLoad(context)
         if moves.postponed.isEmpty { moves.avoidedSources = [] }

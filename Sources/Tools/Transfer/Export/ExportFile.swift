@@ -38,6 +38,15 @@ final class ExportFile {
         guard fsync(descriptor) == 0,
             partialPath.bytes.withPath({ old in path.bytes.withPath { rename(old, $0) } }) == 0
         else { throw CommandError("\(path): \(systemError)") }
+        let end = path.bytes.lastIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0
+        let parent = Array(path.bytes[..<end]) + ".".utf8
+        let directory = parent.withPath { open($0, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
+        // A directory that can be written but not read cannot be synced by itself.
+        if directory < 0, errno == EACCES { return sync() }
+        defer { close(directory) }
+        guard directory >= 0, fsync(directory) == 0 else {
+            throw CommandError("cannot sync the directory of \(path): \(systemError)")
+        }
     }
 
     func discard() { _ = partialPath?.bytes.withPath { unlink($0) } }
