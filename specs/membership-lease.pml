@@ -38,6 +38,12 @@ byte forgotten;
 /* The owners that hold a lease, and those that have the record from before the removal. */
 byte leases = 3;
 byte records = 3;
+/*
+ * For each owner that has the record: the voters that are in the same boot as when it last held a
+ * lease, and the running grants from those boots. It knows more boots here than a real owner does.
+ */
+byte sameBoot[2];
+byte sameBootRenewals[2];
 
 /* The rules of the protocol. Each has a variant without it, which must fail. */
 
@@ -67,18 +73,33 @@ byte records = 3;
 #define FORGOTTEN_AFTER_RESTART(n) 0
 #endif
 
-#ifdef KEEP_AFTER_EXPIRY
-#define RECORDS_AFTER_EXPIRY(m) records
+#if defined(ANY_BOOT)
+#define MAY_CONTINUE(m) HAS_MAJORITY(m, renewals)
+#elif defined(ONE_SAME_BOOT)
+#define MAY_CONTINUE(m) (HAS_MAJORITY(m, renewals) && sameBootRenewals[m] != 0)
 #else
-#define RECORDS_AFTER_EXPIRY(m) (records & ~BIT(m))
+#define MAY_CONTINUE(m) HAS_MAJORITY(m, sameBootRenewals)
+#endif
+
+#ifdef SAME_BOOTS_IN_TURN
+#define SAME_BOOT_AFTER_LAPSE(m, n) sameBootRenewals[m]
+#else
+#define SAME_BOOT_AFTER_LAPSE(m, n) (sameBootRenewals[m] & ~BIT(n))
 #endif
 
 #define SUPPORTS(n) (IS_GRANTOR(n) && !KNOWS_REMOVAL(n))
+#define HAS_MAJORITY(m, grants) (COUNT(grants[m]) + SUPPORTS(m) >= MAJORITY)
 
+/* An owner that has the record gets its next lease from CONTINUE, or after DROP. */
 inline updateLease(m) {
     if
-    :: COUNT(renewals[m]) + SUPPORTS(m) >= MAJORITY -> leases = leases | BIT(m)
-    :: else -> leases = leases & ~BIT(m); records = RECORDS_AFTER_EXPIRY(m)
+    :: !HAS_MAJORITY(m, renewals) -> leases = leases & ~BIT(m)
+    :: else -> leases = leases | (BIT(m) & ~records)
+    fi;
+    if
+    :: !HAS(records, m) -> sameBoot[m] = 0; sameBootRenewals[m] = 0
+    :: HAS(records & leases, m) -> sameBoot[m] = voters; sameBootRenewals[m] = renewals[m]
+    :: else
     fi
 }
 
@@ -87,21 +108,34 @@ inline finishStep() {
     updateLease(1);
     /* Property 1: the removed owners are no quorum while any member serves the new topology. */
     assert(adopted == 0 || leases != 3);
-    /* Property 2: they never serve the deleted record again. */
-    assert(!wasRemoved || (leases & records) != 3)
+    /* Property 2: neither serves the deleted record again. */
+    assert(!wasRemoved || (leases & records) == 0);
+    /* Property 3: an outage without a restart erases nothing. */
+    assert(restarts > 0 || records == 3)
 }
 
 #define OPTION(step, n) :: d_step { step(n); finishStep() }
 #define FOR_ANY_NODE(step) \
     OPTION(step, 0) OPTION(step, 1) OPTION(step, 2) OPTION(step, 3) OPTION(step, 4)
 
-#define GRANT(m, n) m != n && SUPPORTS(n) -> renewals[m] = renewals[m] | BIT(n)
+#define GRANT(m, n) \
+    m != n && SUPPORTS(n) -> \
+    renewals[m] = renewals[m] | BIT(n); \
+    sameBootRenewals[m] = (sameBootRenewals[m] & ~BIT(n)) | (sameBoot[m] & BIT(n))
 #define GRANT_FIRST(n) GRANT(0, n)
 #define GRANT_SECOND(n) GRANT(1, n)
 
-#define LAPSE(m, n) HAS(renewals[m], n) -> renewals[m] = renewals[m] & ~BIT(n)
+#define LAPSE(m, n) \
+    HAS(renewals[m], n) -> \
+    renewals[m] = renewals[m] & ~BIT(n); sameBootRenewals[m] = SAME_BOOT_AFTER_LAPSE(m, n)
 #define LAPSE_FIRST(n) LAPSE(0, n)
 #define LAPSE_SECOND(n) LAPSE(1, n)
+
+/* An owner may wait for any time before it drops its records. */
+#define IS_SUSPENDED(m) HAS(records & ~leases, m)
+#define CONTINUE(m) IS_SUSPENDED(m) && MAY_CONTINUE(m) -> leases = leases | BIT(m)
+#define DROP(m) \
+    IS_SUSPENDED(m) && HAS_MAJORITY(m, renewals) && !MAY_CONTINUE(m) -> records = records & ~BIT(m)
 
 /* Phase 1 only rules out other proposals, so it is left out. */
 #define ACCEPT(n) \
@@ -118,6 +152,8 @@ inline restart(n) {
     accepted = accepted & ~BIT(n);
     adopted = adopted & ~BIT(n);
     records = records & ~BIT(n);
+    sameBoot[0] = sameBoot[0] & ~BIT(n);
+    sameBoot[1] = sameBoot[1] & ~BIT(n);
     restartedInRound = restartedInRound | BIT(n);
     forgotten = FORGOTTEN_AFTER_RESTART(n);
     if
@@ -137,12 +173,14 @@ inline restart(n) {
     voters = voters | BIT(n)
 
 init {
-    d_step { renewals[0] = ALL & ~1; renewals[1] = ALL & ~2 }
+    d_step { renewals[0] = ALL & ~1; renewals[1] = ALL & ~2; finishStep() }
     do
     FOR_ANY_NODE(GRANT_FIRST)
     FOR_ANY_NODE(GRANT_SECOND)
     FOR_ANY_NODE(LAPSE_FIRST)
     FOR_ANY_NODE(LAPSE_SECOND)
+    OPTION(CONTINUE, 0) OPTION(CONTINUE, 1)
+    OPTION(DROP, 0) OPTION(DROP, 1)
     FOR_ANY_NODE(ACCEPT)
     FOR_ANY_NODE(ADOPT)
     FOR_ANY_NODE(RESTART)

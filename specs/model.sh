@@ -116,7 +116,9 @@ membership_lease() {
 
     echo "Variants without one rule, which must fail:"
     check fails RESTARTS=1 GRANT_WITHOUT_VOTES
-    check fails RESTARTS=3 KEEP_AFTER_EXPIRY
+    check fails RESTARTS=3 ANY_BOOT
+    check fails RESTARTS=3 ONE_SAME_BOOT
+    check fails RESTARTS=3 SAME_BOOTS_IN_TURN
     check fails RESTARTS=0 ACCEPT_DESPITE_GRANTS
     check fails RESTARTS=0 GRANT_AFTER_ACCEPT
     check fails RESTARTS=1 FORGET_GRANTS
