@@ -58,7 +58,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             kind(
                 ClockReplyMessage(
                     reading: .init(wall: time, clusterTime: time), majorityRoundTrip: .seconds(1),
-                    grantsLease: true, nextCouncil: [node])),
+                    grantingBoot: 1, nextCouncil: [node])),
             kind(TrackMessage(stream: 1, sequence: 2, heartbeat: 3, prefixes: [[7]], keys: [key])),
             kind(
                 InvalidateMessage(

@@ -77,7 +77,7 @@ struct DisposableScenarioTests {
         #expect(simulator.write(1, at: removed[0]))
         _ = simulator.separate(removed)
         simulator.awaitMembers(others.count, on: others)
-        #expect(removed.allSatisfy { simulator.machines[$0].process?.node.store.liveKeys == 0 })
+        #expect(removed.allSatisfy { !simulator.holdsLease($0) })
         #expect(simulator.write(2, at: others[0]))
         return (removed, others)
     }
@@ -101,7 +101,7 @@ struct DisposableScenarioTests {
 
     @Test(
         "removed members bring no value back when all the others have restarted (M7)",
-        arguments: [(5, 3), (3, 2)])
+        arguments: [(5, 3), (3, 2), (3, 1)])
     func returnToRestartedMembers(nodes: Int, replicas: Int) throws {
         let simulator = cache(nodes) { $1.replicas = replicas }
         let (_, others) = try removeOwners(in: simulator)
@@ -112,26 +112,166 @@ struct DisposableScenarioTests {
         #expect(simulator.write(3, at: 0) && simulator.checker.violations == [])
     }
 
-    @Test("an outage of the whole network empties the cache, which heals without one member (M7)")
-    func outage() {
+    @Test(
+        "an outage of the whole network loses no key (M7)",
+        arguments: [(5, 3), (9, 3), (5, 1), (5, 2), (6, 5)])
+    func outage(nodes: Int, replicas: Int) {
+        let simulator = cache(nodes) { $1.replicas = replicas }
+        simulator.fill()
+        simulator.cutAllLinks()
+        simulator.network.heal()
+        simulator.awaitMembers(nodes, on: Array(0..<nodes))
+        #expect(simulator.missingKeys(at: 0) == [] && simulator.checker.violations == [])
+    }
+
+    @Test("a cache heals from an outage with all keys although one member has died (M7)")
+    func outageWithFailure() {
         let simulator = cache(5)
-        #expect(simulator.write(1, at: 0))
-        for index in 0..<5 { _ = simulator.separate([index]) }
-        simulator.run(until: simulator.now + 8 * Simulator.second)
+        simulator.fill()
+        simulator.cutAllLinks()
         simulator.crash(4)
         simulator.network.heal()
         simulator.awaitMembers(4, on: Array(0..<4))
-        #expect(simulator.read(at: 0) == "miss")
+        #expect(simulator.missingKeys(at: 0) == [])
         #expect(simulator.write(2, at: 0) && simulator.checker.violations == [])
     }
 
-    @Test("the nodes of one process keep their records when they do not hear each other (M7)")
+    @Test(
+        "no member is removed while the links return one by one (M7)",
+        arguments: [1, 2] as [UInt64])
+    func gradualReturn(seed: UInt64) {
+        let simulator = cache(6) { $1.rebalance.autoRemoveAfter = .after(.seconds(8)) }
+        let epoch = simulator.machines[0].process?.node.context.epoch
+        simulator.fill()
+        simulator.cutAllLinks()
+        var random = SeededGenerator(seed: seed)
+        let pairs = (0..<6).flatMap { one in (0..<one).map { (one, $0) } }
+        for (one, other) in pairs.shuffled(using: &random) {
+            simulator.apply(.unblock([(one, other), (other, one)]))
+            simulator.run(until: simulator.now + Simulator.second / 2)
+        }
+        simulator.awaitMembers(6, on: Array(0..<6))
+        #expect(simulator.machines[0].process?.node.context.epoch == epoch)
+        #expect(simulator.missingKeys(at: 0) == [])
+    }
+
+    @Test("members wait for the voters that have not restarted, and are no sources meanwhile (M7)")
+    func lateMajority() {
+        let simulator = cache(5) { $1.rebalance.autoRemoveAfter = .after(.seconds(12)) }
+        simulator.fill()
+        simulator.cutAllLinks()
+        simulator.restart([2])
+        simulator.network.heal()
+        // The restarted member completes a majority for both sides.
+        let heal = simulator.block([0, 1].flatMap { [($0, 3), (3, $0), ($0, 4), (4, $0)] })
+        simulator.wait(until: "the restarted member to vote", atMost: 20) {
+            $0.machines[2].process?.node.context.votes != nil
+        }
+        simulator.run(until: simulator.now + 4 * Simulator.second)
+        #expect((0..<5).map(simulator.holdsLease) == [false, false, true, false, false])
+        simulator.apply(heal)
+        simulator.awaitMembers(5, on: Array(0..<5))
+        #expect(simulator.missingKeys(at: 0) == [] && simulator.checker.violations == [])
+    }
+
+    @Test("two restarts during an outage lose only the keys that both members own (M7)")
+    func restartedMinority() throws {
+        let simulator = cache(5)
+        let known = simulator.machines[0].process?.node.topology
+        let topology = try #require(known)
+        let restarted = Set(simulator.machines[3...].map(\.id))
+        let shared = Simulator.filledKeys.filter {
+            restarted.isSubset(of: topology.owners(of: Partition(of: $0)))
+        }
+        simulator.fill()
+        simulator.cutAllLinks()
+        simulator.restart([3, 4])
+        simulator.network.heal()
+        simulator.awaitMembers(5, on: Array(0..<5))
+        #expect(Set(simulator.missingKeys(at: 0)).isSubset(of: shared))
+        #expect(shared.count < Simulator.filledKeys.count / 2)
+    }
+
+    @Test("members stop waiting for a voter that may have accepted their removal (M7)")
+    func boundedWait() {
+        // With one replica, no other owner's restart hides a record that was kept.
+        let simulator = cache(5) { $1.replicas = 1 }
+        simulator.fill()
+        simulator.cutAllLinks()
+        simulator.restart([2, 3])
+        simulator.network.heal()
+        _ = simulator.block([0, 1].flatMap { [($0, 4), (4, $0)] })
+        simulator.wait(until: "the leases", atMost: 20) { [0, 1].allSatisfy($0.holdsLease) }
+        #expect(simulator.machines[..<2].map { $0.process?.node.store.liveKeys } == [0, 0])
+        #expect(simulator.violations == [])
+    }
+
+    @Test("members that return from an outage after a join keep their records (M7)")
+    func joinDuringOutage() {
+        let simulator = Simulator(
+            .scripted(nodes: 6, evictingMemory: 512 << 10), options: SimulationOptions())
+        for machine in simulator.machines {
+            machine.configuration.seeds = Array(simulator.addresses.prefix(5))
+            machine.configuration.expectedNodes = 5
+            machine.configuration.rebalance.autoRemoveAfter = .after(.seconds(15))
+        }
+        for index in 0..<5 { simulator.start(index) }
+        simulator.awaitMembers(5, on: Array(0..<5))
+        simulator.fill()
+        simulator.cutAllLinks()
+        simulator.network.heal()
+        let heal = simulator.separate([3, 4])
+        simulator.start(5)
+        simulator.wait(until: "the admission", atMost: 15) {
+            $0.machines[0].process?.node.topology?.members.count == 6
+        }
+        simulator.run(until: simulator.now + 2 * Simulator.second)
+        simulator.apply(heal)
+        simulator.awaitMembers(6, on: Array(0..<6))
+        #expect(simulator.missingKeys(at: 0) == [] && simulator.checker.violations == [])
+    }
+
+    @Test("a member without a lease passes on no record or hint (M7)")
+    func silentWithoutLease() throws {
+        let simulator = cache(5) { $1.rebalance.autoRemoveAfter = .after(.seconds(5)) }
+        let known = simulator.machines[0].process?.node.topology
+        let owners = try #require(known).owners(of: Partition(of: "k"))
+            .compactMap { simulator.machine(of: $0)?.index }
+        let (holder, lagging) = (owners[0], owners[2])
+        _ = simulator.separate([lagging])
+        #expect(simulator.write(1, at: holder))
+        simulator.cutAllLinks()
+        simulator.network.heal()
+        for index in 0..<5 where index != holder && index != lagging {
+            _ = simulator.separate([index])
+        }
+        simulator.wait(until: "the link", atMost: 20) {
+            $0.machines[holder].process?.node.context.isReachable($0.machines[lagging].id) == true
+        }
+        for level in [GrepvineConsistency.one, .quorum] {
+            #expect(!simulator.complete(.get, level, at: holder))
+            #expect(!simulator.complete(.get, level, at: lagging))
+        }
+        simulator.run(until: simulator.now + 3 * Simulator.second)
+        let node = try #require(simulator.machines[holder].process).node
+        let reply = GrepvineKey("k").bytes.withUnsafeBytes {
+            node.replica.readReply($0, Partition(of: "k"), node.context)
+        }
+        #expect(reply.state == .absent && reply.isRecovering)
+        #expect(node.store.liveKeys == 1 && node.handoff.count == 1)
+        #expect(simulator.machines[lagging].process?.node.store.liveKeys == 0)
+        simulator.network.heal()
+        simulator.awaitMembers(5, on: Array(0..<5))
+        #expect(simulator.read(at: lagging) == "[1]")
+    }
+
+    @Test("the nodes of one process keep serving when they do not hear each other (M7)")
     func oneProcess() {
         let simulator = cache(5) { $1.process = "server" }
         #expect(simulator.write(1, at: 0))
         for index in 0..<5 { _ = simulator.separate([index]) }
         simulator.run(until: simulator.now + 8 * Simulator.second)
-        #expect(simulator.machines.contains { $0.process?.node.store.liveKeys == 1 })
+        #expect((0..<5).allSatisfy(simulator.holdsLease))
     }
 
     @Test("the voters accept an automatic removal only after the member's lease has ended (M7)")
@@ -364,6 +504,31 @@ extension Simulator {
         return block(side.flatMap { one in others.flatMap { [(one, $0), ($0, one)] } })
     }
 
+    fileprivate func holdsLease(_ index: Int) -> Bool {
+        machines[index].process?.node.replica.partitions.lease.isHeld == true
+    }
+
+    /// Separates all machines until every lease has ended.
+    fileprivate func cutAllLinks() {
+        let indexes = machines.indices
+        _ = block(indexes.flatMap { one in indexes.map { (one, $0) } }.filter(!=))
+        wait(until: "the leases to end", atMost: 30) { !indexes.contains(where: $0.holdsLease) }
+        run(until: now + 3 * Self.second)
+    }
+
+    fileprivate static let filledKeys = (0..<40).map { GrepvineKey("key \($0)") }
+
+    fileprivate func fill() {
+        for (number, key) in Self.filledKeys.enumerated() {
+            #expect(complete(.set(value: [100, UInt8(number)], expiry: nil), on: key))
+        }
+    }
+
+    /// The keys of `fill` whose values a read does not return.
+    fileprivate func missingKeys(at index: Int) -> [GrepvineKey] {
+        Self.filledKeys.enumerated().filter { read($1, at: index) != "[100, \($0)]" }.map(\.element)
+    }
+
     fileprivate func refuseConnections(at index: Int) {
         machines[index].acceptsConnections = false
         for connection in connections where connection.callee.machine == index { sever(connection) }
@@ -392,12 +557,14 @@ extension Simulator {
         complete(.set(value: [value], expiry: nil), at: index)
     }
 
-    fileprivate func read(at index: Int) -> String {
+    fileprivate func read(at index: Int) -> String { read("k", at: index) }
+
+    fileprivate func read(_ key: GrepvineKey, at index: Int) -> String {
         isFinalPhase = true
         finalEntries = [:]
         defer { isFinalPhase = false }
-        complete(.get, at: index)
-        guard let entry = finalEntries["k"] else { return "error" }
+        complete(.get, on: key, at: index)
+        guard let entry = finalEntries[key] else { return "error" }
         return entry.map { "\($0.value)" } ?? "miss"
     }
 }

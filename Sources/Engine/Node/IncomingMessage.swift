@@ -290,7 +290,8 @@ struct IncomingMessage {
         if !node.writes.handleWriteReply(
             message.reply, of: request, from: sender, node.context, node.replica)
         {
-            node.handoff.handleWriteReply(message.reply, of: request, from: sender, node.context)
+            node.handoff.handleWriteReply(
+                message.reply, of: request, from: sender, node.context, node.replica)
         }
     }
 

@@ -279,8 +279,7 @@ package final class Node {
         case .dataLost:
             recovery.resume(context, replica)
             formation.updateMetadata(context, replica)
-        case .leaseChanged:
-            if !configuration.plantedBugs.contains(.renewedLease) { forgetRecords() }
+        case .leaseChanged(let change): leaseChanged(change)
         case .partitionReset(let partition):
             recovery.cancelPulls(PartitionSet([partition]))
             recovery.resume(context, replica)
@@ -763,10 +762,15 @@ extension Node {
         return report.obstacles
     }
 
-    /// Gives up the records, and the hints and cached keys that stem from them (rule M7).
-    private func forgetRecords() {
-        recovery.startForLease(context, replica)
-        handoff = HintedHandoff(seed: store.configuration.seed)
+    /// Suspends, resumes or gives up the records and all that stems from them (rule M7).
+    private func leaseChanged(_ change: MembershipLease.Change) {
+        recovery.handle(change, context, replica)
+        if change == .replaced { handoff = HintedHandoff(seed: store.configuration.seed) }
+        // No exchange of records outlasts the lease under which it began.
+        for peer in context.peers.all.filter(\.isConnected).map(\.id) where change == .expired {
+            antiEntropy.linkDown(peer, context, replica)
+            antiEntropy.linkUp(peer, context, replica)
+        }
         for partition in Partition.all { journalService.raiseFloor(of: partition, context) }
         tracker.invalidateAll()
     }

@@ -18,7 +18,7 @@ package enum ComponentEvent {
     /// This node has lost data that it had acknowledged.
     case dataLost
     /// This node's `MembershipLease` has expired, or a new one has begun.
-    case leaseChanged
+    case leaseChanged(MembershipLease.Change)
     /// This node discarded its old records of a partition, because the other owners advanced the
     /// purge horizon (the timestamp up to which tombstone GC blocks writes) without it.
     case partitionReset(Partition)

@@ -5,12 +5,13 @@ package import GrepvineDistCore
 package struct ClockReplyMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.clockReply
     package static let layout = WireLayout(
-        Self.init, \.reading, \.majorityRoundTrip, \.isDistant, \.grantsLease, \.nextCouncil)
+        Self.init, \.reading, \.majorityRoundTrip, \.isDistant, \.grantingBoot, \.nextCouncil)
 
     var reading: ClusterTime.ClockReading
     var majorityRoundTrip: Duration?
     var isDistant = false
-    var grantsLease = false
+    /// The sender's boot epoch if the reply grants a membership lease.
+    var grantingBoot: UInt64?
     /// `MembershipLease.Grant.nextCouncil`.
     var nextCouncil: [NodeID] = []
 

@@ -110,7 +110,7 @@ extension ClockSkewMonitor {
         _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?, _ context: NodeContext
     ) {
         var message = ClockReplyMessage(reading: context.time.reading(at: context.now.instant))
-        message.grantsLease = grant != nil
+        message.grantingBoot = grant?.bootEpoch
         message.nextCouncil = grant?.nextCouncil ?? []
         message.majorityRoundTrip = context.peers.distance.roundTrip
         message.isDistant = context.peers.distance.isDistant
@@ -129,8 +129,9 @@ extension ClockSkewMonitor {
         self.pending[peer]?.removeFirst(index + 1)
         context.recordAnswer(from: peer, sentAt: pending.at)
         // A later topology may have another council, and other owners.
-        if message.grantsLease, envelope.header.epoch <= context.epoch {
-            let grant = MembershipLease.Grant(voter: peer, nextCouncil: message.nextCouncil)
+        if let boot = message.grantingBoot, envelope.header.epoch <= context.epoch {
+            let grant = MembershipLease.Grant(
+                voter: peer, bootEpoch: boot, nextCouncil: message.nextCouncil)
             replica.partitions.lease.renew(grant, requestedAt: pending.at)
         }
         context.peers.distance.record(

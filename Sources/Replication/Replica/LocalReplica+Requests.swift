@@ -93,6 +93,8 @@ extension LocalReplica {
         let isRecovering =
             !partitions.countsForQuorum(partition)
             && !context.configuration.plantedBugs.contains(.recoveringVotes)
+        // Read repair would spread the records of a member that may have been removed (rule M7).
+        if isRecovering, !partitions.lease.isHeld { return .absent(isRecovering: true) }
         // Report the key as evicted only if the eviction is at least as recent as its tombstone or,
         // without one, as the last tombstone purge (`stable`). Otherwise the owners may since have
         // deleted a newer value and purged its tombstone.

@@ -5,8 +5,9 @@ package import GrepvineDistCore
 package enum PartitionState: Equatable {
     /// The topology does not list this node as an owner.
     case notOwned
-    /// The replica may have lost writes that it acknowledged, or cannot tell yet which of its
-    /// records have expired. It stores writes, but counts towards no quorum (rule R5).
+    /// The replica may have lost writes that it acknowledged, has no membership lease, or cannot
+    /// tell yet which of its records have expired. It stores writes, but counts towards no quorum
+    /// (rule R5).
     case recovering
     /// The replica has every write that it acknowledged and counts towards quorums. It may lack
     /// writes that other owners acknowledged, so a grep or SCAN prefers another owner (rule G2).

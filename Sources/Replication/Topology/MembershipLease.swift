@@ -8,13 +8,31 @@ import GrepvineGossip
 /// holds while every majority of the council has a member that has granted it recently.
 package struct MembershipLease {
     /// Whether the node holds the lease, or needs none.
-    package private(set) var isHeld = true
+    package var isHeld: Bool { if case .held = state { true } else { false } }
+    private var state = State.held
     /// When this node sent the latest request that received each grant.
     private var renewedAt: [Grant: Instant] = [:]
+
+    private enum State {
+        case held
+        case suspended(LeaseGap)
+        /// The next lease begins as soon as the node has dropped its records.
+        case dropping
+    }
+
+    /// A change of the lease that the other components must follow.
+    package enum Change {
+        case expired
+        /// The member continues as after a pause.
+        case resumed
+        /// The member may have been removed, and must continue as after a restart.
+        case replaced
+    }
 
     /// A voter's extension of the lease.
     package struct Grant: Hashable {
         let voter: NodeID
+        let bootEpoch: UInt64
         /// The council of a proposal that the voter has accepted; empty without one. That council
         /// may be in office already, so the grant counts only beside grants of its members.
         var nextCouncil: [NodeID] = []
@@ -36,8 +54,10 @@ package struct MembershipLease {
 
     mutating func renew(_ grant: Grant, requestedAt: Instant) {
         let latest = max(renewedAt[grant] ?? requestedAt, requestedAt)
-        if !grant.nextCouncil.isEmpty {
-            renewedAt = renewedAt.filter { $0.key.voter != grant.voter || $0.key.nextCouncil == [] }
+        renewedAt = renewedAt.filter { earlier, _ in
+            earlier.voter != grant.voter
+                || earlier.bootEpoch == grant.bootEpoch
+                    && (grant.nextCouncil.isEmpty || earlier.nextCouncil.isEmpty)
         }
         renewedAt[grant] = latest
     }
@@ -48,39 +68,103 @@ package struct MembershipLease {
         renewedAt = renewedAt.filter { new.member($0.key.voter) != nil }
         if old == nil ? new.member(context.id)?.bootEpoch == context.bootEpoch : isHeld {
             for member in new.members where old?.member(member.id) == nil {
-                renew(Grant(voter: member.id), requestedAt: context.now.instant)
+                let admission = Grant(voter: member.id, bootEpoch: member.bootEpoch)
+                renew(admission, requestedAt: context.now.instant)
             }
         }
-        if old == nil { isHeld = !mayHaveBeenRemoved(context) } else { update(context) }
+        guard let old else {
+            guard let length = missingLength(context) else { return }
+            state = .suspended(LeaseGap(length: length, boots: [:], council: new.council))
+            return
+        }
+        if case .suspended(var gap) = state {
+            gap.adopt(new, after: old)
+            state = .suspended(gap)
+        }
+        update(context)
     }
 
     /// Must be called periodically, and after a pause of the process.
     package mutating func update(_ context: NodeContext) {
-        guard context.topology != nil, isHeld == mayHaveBeenRemoved(context) else { return }
-        isHeld.toggle()
-        invariant(
-            isHeld || Self.length(context) != nil, rule: "M7",
-            "a member that needs no lease has lost it")
-        context.log(isHeld ? .info : .warning, isHeld ? "membership-renewed" : "membership-expired")
-        context.emit(.leaseChanged)
+        guard let topology = context.topology else { return }
+        switch state {
+        case .held:
+            guard let length = missingLength(context) else { return }
+            var boots = [context.id: context.bootEpoch]
+            for grant in renewedAt.keys where grant.voter != context.id {
+                boots[grant.voter] = grant.bootEpoch
+            }
+            state = .suspended(LeaseGap(length: length, boots: boots, council: topology.council))
+            context.log(.warning, "membership-expired")
+            context.emit(.leaseChanged(.expired))
+        case .suspended(var gap):
+            let verdict = verdict(on: &gap, in: topology, context)
+            guard verdict != .wait else {
+                state = .suspended(gap)
+                return
+            }
+            let keeps = verdict == .keep
+            state = keeps ? .held : .dropping
+            context.log(
+                keeps || gap.boots.isEmpty ? .info : .warning, "membership-renewed",
+                ["keeps_records": .flag(keeps)])
+            context.emit(.leaseChanged(keeps ? .resumed : .replaced))
+        case .dropping: break
+        }
     }
 
-    private func mayHaveBeenRemoved(_ context: NodeContext) -> Bool {
+    /// Begins the lease that `Change.replaced` has announced, once the records are gone.
+    mutating func finishDropping() {
+        guard case .dropping = state else {
+            invariantFailure(rule: "M7", "a member drops its records without a new lease")
+        }
+        state = .held
+    }
+
+    private func verdict(
+        on gap: inout LeaseGap, in topology: Topology, _ context: NodeContext
+    ) -> LeaseGap.Verdict {
+        guard missingLength(context) == nil else {
+            gap.cancelWait()
+            return .wait
+        }
+        if context.configuration.plantedBugs.contains(.renewedLease) { return .keep }
+        let running = grants(within: Self.length(context) ?? gap.length, context)
+        let restarted = renewedAt.keys.filter { $0.voter != context.id && !gap.trusts($0) }
+            .map(\.voter)
+        return gap.verdict(
+            trusting: Self.valid(running.filter(gap.trusts)).map(\.voter),
+            isLost: { restarted.contains($0) || topology.member($0) == nil },
+            at: context.now.instant)
+    }
+
+    /// The length of the lease that this node needs and lacks; nil if it has one or needs none.
+    private func missingLength(_ context: NodeContext) -> Duration? {
         guard let length = Self.length(context), let topology = context.topology,
             topology.member(context.id) != nil
-        else { return false }
+        else { return nil }
         let council = topology.council
-        let now = context.now.instant
-        var grants = renewedAt.compactMap { grant, time in
-            grant.voter != context.id && now < time + length ? grant : nil
-        }
-        if let own = context.votes?.grant(from: context.id, to: context.id) { grants.append(own) }
-        let valid = grants.filter { !Self.canDecide($0.nextCouncil, without: grants) }
         // In a small cluster, the majority has a quorum of every partition's owners.
         let owners = topology.ownersPerPartition
-        return Self.canDecide(council, without: valid)
+        let mayHaveBeenRemoved =
+            Self.canDecide(council, without: Self.valid(grants(within: length, context)))
             && topology.members.count - GrepvineConsistency.quorum.required(of: council.count)
                 > owners - GrepvineConsistency.quorum.required(of: owners)
+        return mayHaveBeenRemoved ? length : nil
+    }
+
+    /// The grants that are still running, including this node's own.
+    private func grants(within length: Duration, _ context: NodeContext) -> [Grant] {
+        var grants = renewedAt.compactMap { grant, time in
+            grant.voter != context.id && context.now.instant < time + length ? grant : nil
+        }
+        if let own = context.votes?.grant(to: context.id, context) { grants.append(own) }
+        return grants
+    }
+
+    /// Leaves out the grants whose next council can decide without the others.
+    private static func valid(_ grants: [Grant]) -> [Grant] {
+        grants.filter { !canDecide($0.nextCouncil, without: grants) }
     }
 
     /// Whether the members of a council that have made none of these grants are a majority.
@@ -114,9 +198,9 @@ struct LeaseGrants {
     /// member, or is about to. A member that accepts no connection would never get the grant.
     mutating func grant(to member: NodeID, _ context: NodeContext) -> MembershipLease.Grant? {
         if context.configuration.plantedBugs.contains(.renewedLease) {
-            return MembershipLease.Grant(voter: context.id)
+            return MembershipLease.Grant(voter: context.id, bootEpoch: context.bootEpoch)
         }
-        guard let grant = context.votes?.grant(from: context.id, to: member),
+        guard let grant = context.votes?.grant(to: member, context),
             context.topology?.member(member) != nil, context.unconnectableSince(member) == nil,
             withheldUntil[member] ?? .start <= context.now.instant
         else { return nil }
@@ -154,10 +238,11 @@ struct LeaseGrants {
 
 extension RegisterVotes {
     /// The grant that these votes allow; nil if they include a proposal that removes the member.
-    fileprivate func grant(from voter: NodeID, to member: NodeID) -> MembershipLease.Grant? {
-        guard let next = accepted?.topology else { return MembershipLease.Grant(voter: voter) }
-        guard next.member(member) != nil else { return nil }
-        return MembershipLease.Grant(voter: voter, nextCouncil: next.council)
+    fileprivate func grant(to member: NodeID, _ context: NodeContext) -> MembershipLease.Grant? {
+        let next = accepted?.topology
+        if let next, next.member(member) == nil { return nil }
+        return MembershipLease.Grant(
+            voter: context.id, bootEpoch: context.bootEpoch, nextCouncil: next?.council ?? [])
     }
 }
 

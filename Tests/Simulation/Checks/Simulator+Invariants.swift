@@ -50,7 +50,7 @@ extension Simulator {
     }
 
     /// Whether a machine holds a version or a newer one, or may have lost it since the call was
-    /// invoked, in a crash or at the end of a lease.
+    /// invoked, in a crash or because it may have been removed.
     func mayHold(
         _ version: GrepvineVersion, of key: GrepvineKey, _ machine: SimulatedMachine,
         since call: ClientCall

@@ -14,7 +14,8 @@ struct ShiftingPartition {
 
 extension Simulator {
     /// Splits a whole network, heals a split one, or moves one machine to the other side. Machines
-    /// may restart at that moment. The next change often comes after the removal delay.
+    /// may restart at that moment. The next change often comes after the removal delay. In runs
+    /// with an even seed, some splits are outages of the whole network.
     func shiftPartition() {
         guard areFaultsEnabled else { return }
         let delay = ShiftingPartition.autoRemoveAfter.wholeNanoseconds
@@ -36,7 +37,12 @@ extension Simulator {
         let others = machines.indices.filter { !side.contains($0) }
         log { "partition: \(side.sorted()) | \(others)" }
         apply(shiftingPartition.healAction)
-        let links = side.sorted().flatMap { one in others.flatMap { [(one, $0), ($0, one)] } }
+        var links = side.sorted().flatMap { one in others.flatMap { [(one, $0), ($0, one)] } }
+        if plan.seed.isMultiple(of: 2), !side.isEmpty, random.oneIn(2) {
+            log { "outage of the whole network" }
+            count("outage of a cache")
+            links = shuffled.flatMap { one in shuffled.filter { $0 != one }.map { (one, $0) } }
+        }
         shiftingPartition = ShiftingPartition(side: side, healAction: block(links))
         for index in restarted {
             count("restart in a split cache")

@@ -101,6 +101,8 @@ final class SimulatedProcess {
     var epoch: UInt64 = 0
     /// Whether the node may vote on the next topology.
     var isVoter = false
+    /// The boot and the epoch in which the node's membership lease last ended.
+    var leaseEnd: (boot: UInt64, epoch: UInt64)?
     /// Whether the process exits once its pending effects are performed.
     var isStopping = false
     /// The state of each key that the trace has last shown.

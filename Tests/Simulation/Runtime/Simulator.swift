@@ -426,10 +426,7 @@ extension Simulator {
         case .recordsLost: break
         case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
         case .log(let event):
-            // A member drops its records when its lease ends, and when the next begins (rule M7).
-            if ["membership-expired", "membership-renewed"].contains(event.name) {
-                checker.recordCrash(machine.index)
-            }
+            checkLease(after: event, on: machine, process)
             log {
                 String(
                     decoding: LogLineFormatter.text(event, node: machine.name, at: wall),

@@ -196,6 +196,7 @@ extension NodeContext {
     /// Whether INFO and CLUSTER report a partition's keys as this node's. In cluster mode only the
     /// master does so, because clients add up the replies of all nodes.
     func reportsKeys(in partition: Partition, _ replica: LocalReplica) -> Bool {
+        guard replica.partitions.lease.isHeld else { return false }
         guard configuration.respMode == .cluster else {
             return isEstablishedOwner(of: partition)
         }

@@ -131,7 +131,7 @@ extension HintedHandoff {
         }
         reportDropped(owner, context)
         notifyBehind(owner, context)
-        replay(to: owner, context)
+        replay(to: owner, context, replica)
     }
 
     /// Marks the partitions for anti-entropy again whose hints are still being dropped, because a
@@ -154,9 +154,12 @@ extension HintedHandoff {
         }
     }
 
-    /// Sends hints to the owner until its in-flight window is full.
-    private mutating func replay(to owner: NodeID, _ context: NodeContext) {
-        guard context.isReachable(owner), !isEmpty(for: owner) else { return }
+    /// Sends hints to the owner until its in-flight window is full. Without a lease, they may be
+    /// older than a reset that the cluster has forgotten (rule M7).
+    private mutating func replay(to owner: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
+        guard context.isReachable(owner), !isEmpty(for: owner), replica.partitions.lease.isHeld
+        else { return }
         let outer = context.enter(spans[owner])
         defer { context.enter(outer) }
         while let hint = update(owner, { $0.nextToReplay(now: context.now.instant) }) {
@@ -184,7 +187,7 @@ extension HintedHandoff {
     /// belongs to an in-flight hint.
     package mutating func handleWriteReply(
         _ reply: WriteCoordinator.Reply, of requestID: UInt64, from owner: NodeID,
-        _ context: NodeContext
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let hint = targets[owner]?.inFlight[requestID]?.hint else { return }
         // The owner rejected the hint as too old: tombstones up to its timestamp may have been
@@ -207,7 +210,7 @@ extension HintedHandoff {
             }
         }
         if isEmpty(for: owner) { spans.removeValue(forKey: owner)?.end() }
-        replay(to: owner, context)
+        replay(to: owner, context, replica)
     }
 
     /// Drops the hints for nodes that no longer own the partitions. Their successors have copied
@@ -259,7 +262,7 @@ extension HintedHandoff {
                 return target.expire(before: oldest)
             }
             for partition in expired { context.markDirty(partition, at: owner) }
-            replay(to: owner, context)
+            replay(to: owner, context, replica)
         }
     }
 }

@@ -16,6 +16,12 @@ extension LocalReplica {
             return RecoveryPullReplyMessage(status: .notOwner, horizon: .none).encoded()
         }
         context.assertCurrent(epoch: epoch, for: partition)
+        // A member without a lease cannot tell yet whether it has the records. They may be stale,
+        // but the peer would give up the partition if it took them for lost (rule M7).
+        guard partitions.lease.isHeld else {
+            return RecoveryPullReplyMessage(status: .notOwner, isRecovering: true, horizon: .none)
+                .encoded()
+        }
         // Serve no page while a transaction on this partition is unresolved: the recovering peer
         // has lost the transaction's locks (intents) and could miss its writes.
         let now = context.now.instant

@@ -176,21 +176,34 @@ extension ReplicaRecovery {
         start(context, replica)
     }
 
-    /// Drops all records and recovers as after a restart, when the membership lease ends and when a
-    /// new one begins. The node cannot know what the others have done in between (rule M7).
-    package mutating func startForLease(_ context: NodeContext, _ replica: LocalReplica) {
-        if !replica.partitions.lease.isHeld {
+    /// Follows a change of the membership lease (rule M7).
+    package mutating func handle(
+        _ change: MembershipLease.Change, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        switch change {
+        case .expired:
+            // If the records are dropped, the writes that were acknowledged until now are lost.
             let timeouts = context.timeouts
             previousBootDeadline = context.now.instant + timeouts.operation + timeouts.retry
+            resume(context, replica)
+        case .resumed:
+            replica.markAllBehind(context)
+            replica.recordAbsence(context)
+        case .replaced: dropRecords(context, replica)
         }
+        context.emit(.metadataChanged)
+    }
+
+    /// Drops all records and recovers as after a restart.
+    private mutating func dropRecords(_ context: NodeContext, _ replica: LocalReplica) {
         cancelPulls(PartitionSet(Partition.all))
         for partition in Partition.all { _ = replica.drop(partition) }
         costlyInvariant(
             Partition.all.allSatisfy { replica.store.keys(in: $0) == 0 }, rule: "M7",
-            "a member keeps records across the end of its lease")
+            "a member that may have been removed keeps records")
+        replica.partitions.lease.finishDropping()
         replica.startHistoryAfterRestart(context)
         start(context, replica)
-        context.emit(.metadataChanged)
     }
 
     /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
