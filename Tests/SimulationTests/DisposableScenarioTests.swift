@@ -342,6 +342,20 @@ struct DisposableScenarioTests {
         #expect(withoutLease() == [old.council[0], holder.id])
     }
 
+    @Test("after random outages and restarts, members both keep and drop their records (M7)")
+    func randomOutages() {
+        let seeds = SeedSearch.first(6) { $0.hasOutages && $0.nodes == 5 }
+        var missing: Set = [
+            "outage of a cache", "lease that keeps the records", "lease that drops the records",
+        ]
+        for seed in seeds where !missing.isEmpty {
+            let result = Simulation.run(seed: seed)
+            #expect(result.violations == [], "seed \(seed)")
+            missing.subtract(result.coverage.keys)
+        }
+        #expect(missing == [])
+    }
+
     @Test("random splits and restarts find a lease that is renewed wrongly (M7)")
     func findsPlantedBug() {
         let seeds = (1000...4000 as ClosedRange<UInt64>).filter {

@@ -12,10 +12,14 @@ struct ShiftingPartition {
     fileprivate var healAction = FaultScheduleState.HealAction.nothing
 }
 
+extension SimulationPlan {
+    /// Whether some splits of the cache are outages of the whole network, as in every other run.
+    var hasOutages: Bool { splitsCache && !seed.isMultiple(of: 2) }
+}
+
 extension Simulator {
     /// Splits a whole network, heals a split one, or moves one machine to the other side. Machines
-    /// may restart at that moment. The next change often comes after the removal delay. In runs
-    /// with an even seed, some splits are outages of the whole network.
+    /// may restart at that moment. The next change often comes after the removal delay.
     func shiftPartition() {
         guard areFaultsEnabled else { return }
         let delay = ShiftingPartition.autoRemoveAfter.wholeNanoseconds
@@ -38,7 +42,7 @@ extension Simulator {
         log { "partition: \(side.sorted()) | \(others)" }
         apply(shiftingPartition.healAction)
         var links = side.sorted().flatMap { one in others.flatMap { [(one, $0), ($0, one)] } }
-        if plan.seed.isMultiple(of: 2), !side.isEmpty, random.oneIn(2) {
+        if plan.hasOutages, !side.isEmpty, random.oneIn(2) {
             log { "outage of the whole network" }
             count("outage of a cache")
             links = shuffled.flatMap { one in shuffled.filter { $0 != one }.map { (one, $0) } }
