@@ -60,12 +60,15 @@ class Container:
     def __init__(self, name, pod, network, secrets, address=None, subdomain=None):
         self.name, self.pod, self.network = name, pod, network
         (self.spec,) = pod["containers"]
+        if "initContainers" in pod:
+            raise ValueError("init containers are not implemented")
         self.namespace, self.address = network.attach(address)
         self.directory = os.path.abspath(f"pods/{self.namespace}")
         os.makedirs(self.directory)
         self.variables = self.read_variables(
             {"metadata.name": name, "metadata.namespace": NAMESPACE,
-             "metadata.uid": str(uuid.uuid4()), "status.podIP": self.address})
+             "metadata.uid": str(uuid.uuid4()), "status.podIP": self.address,
+             "spec.nodeName": pod.get("nodeName")})
         self.update_secrets(secrets)
         self.mounts = image() + self.write_resolver_files(subdomain) + self.volume_mounts()
 

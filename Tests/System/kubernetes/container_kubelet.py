@@ -33,7 +33,7 @@ class ContainerKubelet(Kubelet):
     def start(self, name, pod):
         if name not in self.pods:
             self.pods[name] = Pod(Container(name, pod["spec"], self.network, self.plane.secrets()))
-        return self.pods[name].address
+        return self.pods[name].address if self.pods[name].is_published else None
 
     def is_ready(self, name):
         return self.pods[name].is_ready

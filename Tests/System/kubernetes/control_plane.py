@@ -142,7 +142,7 @@ class Kubelet:
                 self.plane.request("PATCH", f"{PODS}/{name}/status", body, tolerated=(404, 422))
 
     def start(self, name, pod):
-        """Starts a pod, and returns its address."""
+        """Starts a pod. Returns its address, or None while the kubelet would withhold it."""
         return f"10.244.0.{next(self.hosts)}"
 
     def is_ready(self, name):
@@ -155,7 +155,8 @@ class Kubelet:
     def new_status(self, name, pod):
         if pod["status"]["phase"] == "Pending":
             phase = "Running" if pod["spec"]["restartPolicy"] == "Always" else "Succeeded"
-            return {"phase": phase, "podIP": self.start(name, pod)}
+            address = self.start(name, pod)
+            return address and {"phase": phase, "podIP": address}
         ready = str(self.is_ready(name))
         if pod["status"]["phase"] == "Running" and condition(pod, "Ready").get("status") != ready:
             # minReadySeconds counts from this time.

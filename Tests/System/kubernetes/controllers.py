@@ -36,7 +36,8 @@ class StatefulSet:
 
     def endpoints(self, includes_unready=False):
         return [pod for pod in list(self.pods.values())
-                if includes_unready or pod.is_ready and not pod.is_terminating]
+                if pod.is_published
+                and (includes_unready or pod.is_ready and not pod.is_terminating)]
 
     def records(self):
         """The DNS records. The ready pods' addresses stand in for a Service's virtual address."""

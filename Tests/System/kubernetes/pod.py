@@ -1,4 +1,9 @@
-"""Emulates the kubelet: probes, restarts and terminates a pod's container."""
+"""Emulates the kubelet: probes, restarts and terminates a pod's container.
+
+The order of events is the kubelet's. A container knows its address from the start, but the pod's
+status, and so the Services and DNS, have it only once the postStart hook has ended (Kubernetes
+issue 85966). Probes begin after that, and the startup probe must pass before the others begin.
+"""
 
 import contextlib
 import http.client
@@ -16,7 +21,7 @@ UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
 class Pod:
     def __init__(self, container):
         self.container, self.name, self.address = container, container.name, container.address
-        self.is_started = self.is_ready = self.is_terminating = False
+        self.is_published = self.is_started = self.is_ready = self.is_terminating = False
         # The exit code of each run of the container that has ended.
         self.exit_codes = []
         self.hook_output = ""
@@ -28,6 +33,7 @@ class Pod:
         backoff = 0
         while True:
             self.run_post_start_hook()
+            self.is_published = True
             self.probe_until_exit()
             self.is_started = self.is_ready = False
             self.exit_codes.append(self.process.returncode)
@@ -65,7 +71,15 @@ class Pod:
                         self.signal(signal.SIGKILL)
 
     def passes(self, probe):
-        get, timeout = probe["httpGet"], probe["timeoutSeconds"]
+        timeout = probe["timeoutSeconds"]
+        if "exec" in probe:
+            words = [self.container.expand(word, self.container.variables)
+                     for word in probe["exec"]["command"]]
+            try:
+                return self.container.execute(*words, timeout=timeout)[0] == 0
+            except subprocess.TimeoutExpired:
+                return False
+        get = probe["httpGet"]
         port = self.container.port(get["port"])
         connection = (
             http.client.HTTPSConnection(self.address, port, timeout=timeout, context=UNVERIFIED)
