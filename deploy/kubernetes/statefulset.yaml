@@ -56,7 +56,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: grepvine
-          image: grepvine:0.2.0
+          image: grepvine:0.3.0
           command: [grepvine]
           args:
             - serve

@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: users
-          image: grepvine:0.2.0
+          image: grepvine:0.3.0
           command: [sh, -ec]
           args:
             - |

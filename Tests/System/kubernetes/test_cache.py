@@ -51,16 +51,21 @@ class Cache:
         assert not self.load.errors, f"{step}: no write was refused"
         for pod in list(self.kubelet.pods.values()):
             assert pod.exit_codes == ([0] if pod.is_terminating else []), f"{step}: {pod.name}"
+        machines = {name: pod["spec"]["nodeName"] for name, pod in self.plane.pods().items()}
+        for key in range(30):
+            owners = json.loads(self.kubelet.endpoints()[0].tool("explain", key, "--json")[1])
+            assert len({machines[owner["name"]] for owner in owners["owners"]}) == 3, (
+                f"{step}: the owners of a partition are on different machines")
 
     def restart_and_scale(self):
-        self.await_members(3)
+        self.await_members(5)
         self.load = Load(self.kubelet, self.plane.secrets()["grepvine-users"]["app"].decode())
         self.verify("first start")
         old = set(self.plane.pods())
         self.plane.shell("kubectl rollout restart deployment/grepvine")
-        self.await_members(3, without=old)
+        self.await_members(5, without=old)
         self.verify("restart")
-        for minimum, maximum in ((5, 9), (3, 3)):
+        for minimum, maximum in ((7, 9), (5, 5)):
             self.limit(minimum, maximum)
             self.await_members(minimum)
             self.verify(f"scaling to {minimum}")

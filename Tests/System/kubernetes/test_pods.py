@@ -44,6 +44,17 @@ def test_manifests_match_the_image():
     assert users == set(image_instruction("USER")), "the pods run as the image's user"
 
 
+def test_the_autoscaler_keeps_within_the_limits_of_the_cache():
+    (scaler,), (cache,) = objects("HorizontalPodAutoscaler"), objects("Deployment")
+    limits, pod = scaler["spec"], cache["spec"]["template"]["spec"]
+    flags = dict(word.split("=", 1) for word in pod["containers"][0]["args"][1:])
+    assert limits["maxReplicas"] / 2 < int(flags["--expect"]) <= limits["minReplicas"], (
+        "the fewest pods form a cluster, and the most pods cannot form two")
+    (policy,) = limits["behavior"]["scaleDown"]["policies"]
+    assert policy["periodSeconds"] >= pod["terminationGracePeriodSeconds"], (
+        "one pod leaves at a time")
+
+
 def read_secrets():
     def files(*names):
         return {name: open(f"certs/{name}", "rb").read() for name in names}

@@ -7,8 +7,8 @@ metadata:
     app.kubernetes.io/name: grepvine
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: grepvine}
-  # At least --expect of deployment.yaml.
-  minReplicas: 3
+  # --expect of deployment.yaml is at most the minimum, and more than half of the maximum.
+  minReplicas: 5
   maxReplicas: 9
   metrics:
     - type: Resource
@@ -25,4 +25,4 @@ spec:
     scaleDown:
       stabilizationWindowSeconds: 300
       policies:
-        - {type: Pods, value: 1, periodSeconds: 60}
+        - {type: Pods, value: 1, periodSeconds: 300}

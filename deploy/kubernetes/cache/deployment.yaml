@@ -22,8 +22,9 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # Covers the preStop hook and --leave-timeout, which is 25 seconds by default.
-      terminationGracePeriodSeconds: 40
+      # A node hands its partitions over for as long as that makes progress. A full one sends up to
+      # about three times its memory, because values move uncompressed. Raise this with the memory.
+      terminationGracePeriodSeconds: 300
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -33,18 +34,16 @@ spec:
         fsGroup: 10001
         seccompProfile:
           type: RuntimeDefault
-      # Only a preference, so that an update needs no spare machine.
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: *labels
+      # Only a preference, so that a full machine does not keep pods from starting on the others.
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
       containers:
         - name: grepvine
-          image: grepvine:0.2.0
+          image: grepvine:0.3.0
           # No certificate can list the addresses of future pods, but a wildcard covers their DNS
           # names, such as 10-244-0-7.NAMESPACE.pod.cluster.local.
           command:
@@ -55,13 +54,16 @@ spec:
           args:
             - serve
             - --name=$(POD_NAME)
+            # Pods may share a machine, but the owners of a partition should not.
+            - --host-label=$(MACHINE_NAME)
             # Pods of other namespaces inherit IP addresses, and must not be taken for members.
             - --cluster=$(POD_NAMESPACE)
             - --listen=0.0.0.0
             - --seeds=grepvine-nodes.$(POD_NAMESPACE).svc.cluster.local
             - --gossip-resolve-retry=2s
-            # At most minReplicas of autoscaler.yaml.
-            - --expect=3
+            # At most minReplicas of autoscaler.yaml, and more than half of its maxReplicas, so that
+            # two groups of pods cannot form two clusters.
+            - --expect=5
             # With this policy and no data directory, members are disposable.
             - --eviction=s3fifo
           env:
@@ -71,9 +73,11 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: MACHINE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             # Turns off the image's data directory.
             - {name: GREPVINE_DATA, value: ""}
-            # These also apply to the postStart hook and to `kubectl exec POD -- grepvine status`.
+            # These also apply to the startup probe and to `kubectl exec POD -- grepvine status`.
             - {name: GREPVINE_TLS_DIR, value: /etc/grepvine/tls}
             - {name: GREPVINE_TLS_CERT, value: /etc/grepvine/tls/node.pem}
             - {name: GREPVINE_TLS_KEY, value: /etc/grepvine/tls/node-key.pem}
@@ -82,11 +86,24 @@ spec:
             - {name: gossip, containerPort: 7946, protocol: UDP}
             - {name: redis, containerPort: 7379}
             - {name: https, containerPort: 8379}
+          # A cluster without volumes forgets its users when all pods stop, so each pod creates the
+          # missing ones before it becomes ready. That needs the other pods, so a postStart hook
+          # cannot do it: the kubelet publishes a pod's address only after that hook has ended.
           startupProbe:
-            httpGet: {path: /livez, port: https, scheme: HTTPS}
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  add() {
+                    echo "$users" | grep -q "^$1 " ||
+                      grepvine user add "$@" --password-file "/etc/grepvine/users/$1"
+                  }
+                  users=`grepvine user list` &&
+                    add app --role write && add prometheus --rules '%R~* +info'
             periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 30
+            timeoutSeconds: 30
+            failureThreshold: 150
           livenessProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}
             periodSeconds: 10
@@ -98,23 +115,6 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 3
           lifecycle:
-            # A cluster without volumes forgets its users when all pods stop, so each pod creates
-            # the missing ones before it becomes ready. If that fails, the container restarts.
-            postStart:
-              exec:
-                command:
-                  - timeout
-                  - "180"
-                  - sh
-                  - -c
-                  - |
-                    add() {
-                      echo "$users" | grep -q "^$1 " ||
-                        grepvine user add "$@" --password-file "/etc/grepvine/users/$1"
-                    }
-                    until users=`grepvine user list` &&
-                      add app --role write && add prometheus --rules '%R~* +info'
-                    do sleep 2; done
             # The pause lets the Service stop sending connections. The node then leaves on SIGTERM.
             preStop:
               exec:
