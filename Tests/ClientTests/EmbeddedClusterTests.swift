@@ -64,6 +64,37 @@ struct EmbeddedClusterTests {
         }
     }
 
+    @Test("a cache's first node, which has no seeds, rejoins under another name (P5)")
+    func renamedFirstNode() async throws {
+        var configuration = GrepvineServerConfiguration()
+        configuration.port = 0
+        configuration.respPort = nil
+        configuration.httpPort = nil
+        configuration.shutdown = .stop
+        configuration.node.limits.eviction = .s3fifo
+        // Each instance gets a random name.
+        let first = try GrepvineServer(configuration)
+        var joining = configuration
+        joining.node.seeds = [first.address]
+        let others = try [GrepvineServer(joining), GrepvineServer(joining)]
+        let tasks = ([first] + others).map { server in Task { try await server.run() } }
+        defer { for task in tasks { task.cancel() } }
+        for try await case .topologyChanged(let topology) in first.events
+        where topology.members.count == 3 && !topology.isRebalancing { break }
+        try await first.makeClient().strings.with(consistency: .all).set("lock", "old")
+        tasks[0].cancel()
+        try await tasks[0].value
+
+        configuration.port = first.address.port
+        let renamed = try GrepvineServer(configuration)
+        let running = Task { try await renamed.run() }
+        defer { running.cancel() }
+        for try await case .topologyChanged(let topology) in renamed.events
+        where topology.members.count > 1 { break }
+        try await renamed.whenReady(timeout: .seconds(120))
+        #expect(try await renamed.makeClient().strings.get("lock") == "old")
+    }
+
     @Test("replacing every instance three times over loses no key and fails no request")
     func redeployment() async throws {
         var configuration = GrepvineServerConfiguration()

@@ -54,7 +54,7 @@ extension Node {
         if rebalancer.hasLeft { return "this node has left the cluster" }
         guard let topology = context.topology else { return notReadyFailure.message }
         if isStopping || isShuttingDown { return "the node is stopping" }
-        if let problem = splitBrain.problem { return problem }
+        if let problem = context.splitBrainProblem { return problem }
         if !replica.partitions.lease.isHeld {
             return "waiting for a majority of the council, which may have removed this node"
         }

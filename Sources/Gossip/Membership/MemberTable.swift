@@ -40,6 +40,12 @@ struct MemberRecord: Sendable {
             && versionedMetadata.metadata.clusterID != NodeID.none
     }
 
+    /// Whether the member has neither seeds nor a data directory. Such a node forms a new cluster
+    /// whenever it starts, and only the seeds of the other members lead it back (rule P5).
+    var isFirstNode: Bool {
+        versionedMetadata.metadata.isDiskless && versionedMetadata.metadata.seedDigest == 0
+    }
+
     /// The member's contribution to the table digest. Dead and departed members contribute 0, so a
     /// node that has removed them agrees with one that still lists them.
     var digest: UInt64 { liveness.isLive ? fingerprint : 0 }

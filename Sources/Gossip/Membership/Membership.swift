@@ -1172,8 +1172,21 @@ package final class Membership {
 extension Membership {
     /// The current upper limit of the retry delay for seeds.
     private var maxSeedDelay: Duration {
-        isIsolated || clusterID == NodeID.none
+        if awaitsFirstNode { return configuration.probeInterval }
+        return isIsolated || clusterID == NodeID.none
             ? configuration.maxSeedRetryDelayIsolated : configuration.maxSeedRetryDelayConnected
+    }
+
+    /// Whether a first node may have stopped. When it starts again, it serves as a second cluster
+    /// until a seed leads to it, so the seeds are asked early and often.
+    private var awaitsFirstNode: Bool {
+        let atSeeds = seeds.seeds.compactMap(liveMember).filter(isFirstNode)
+        guard atSeeds.isEmpty else { return !atSeeds.allSatisfy(links.contains) }
+        return table.nonAlive.contains(where: isFirstNode)
+    }
+
+    private func isFirstNode(_ member: NodeID) -> Bool {
+        member != id && table[member]?.isFirstNode == true
     }
 
     /// The live node of this cluster that replied from a seed; nil if there is none.
@@ -1187,7 +1200,7 @@ extension Membership {
     /// answered with this node, or with another that has no cluster, may know more nodes.
     private func isSettled(_ seed: SeedList.Seed) -> Bool {
         guard clusterID != NodeID.none, let member = liveMember(at: seed) else { return false }
-        return member != id
+        return member != id && (links.contains(member) || !isFirstNode(member))
     }
 
     private func isAnswering(_ seed: SeedList.Seed) -> Bool {
@@ -1239,6 +1252,7 @@ extension Membership {
     /// The interval between DNS lookups of seed hostnames. It is shorter while the node is
     /// isolated or has no cluster, and while an outdated record may be what leads to a stranger.
     private var resolveInterval: Duration {
+        if awaitsFirstNode { return configuration.probeInterval }
         let isSearching = isIsolated || clusterID == NodeID.none || !strangerTable.entries.isEmpty
         return isSearching
             ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
@@ -1824,6 +1838,10 @@ extension Membership {
             ownSeeds.insert(id)
         }
         summary.ownSeeds = UInt16(clamping: ownSeeds.count)
+        if localMember.isFirstNode {
+            let firstNodes = table.peers.count { $0.hasTopology && $0.isFirstNode }
+            summary.firstNodes = UInt16(clamping: firstNodes)
+        }
         summary.isSelfSeeded =
             !hasMoved && !leadsElsewhere && unreachableSeeds.allSatisfy(addedSeeds.contains)
         return summary
@@ -1846,7 +1864,22 @@ extension Membership {
         summary.formerMembers = UInt16(clamping: formerSeeds.union(successors.map(\.id)).count)
         summary.isReceiverFormerSeed = formerSeeds.contains(receiver)
         summary.isReceiverMember = namesakes(of: receiver).contains(where: \.isPinned)
+        if seedsInCluster.contains(receiver), let seed = seed(leadingTo: receiver, in: cluster) {
+            summary.isReceiverInPlaceOfFirstNode = hasLostFirstNode(at: seed, own)
+        }
         return summary
+    }
+
+    /// Whether a seed that now leads to a stranger may have led to a first node of this cluster.
+    private func hasLostFirstNode(at seed: GrepvineAddress, _ own: ClusterSummary) -> Bool {
+        let lost = table.peers.filter {
+            $0.id != id && $0.versionedMetadata.version > 0
+                && ($0.liveness != .alive || $0.address == seed)
+        }
+        guard lost.isEmpty else { return lost.contains(where: \.isFirstNode) }
+        // Nobody remembers the lost member after a day, or after all members have restarted. What
+        // remains of a first node is that the cluster's seeds lead to none of its members.
+        return own.seedDigest != 0 && own.ownSeeds == 0
     }
 
     /// The nodes of another cluster to which the configured seeds lead.

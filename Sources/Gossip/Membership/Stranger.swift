@@ -34,8 +34,19 @@ package struct Stranger: Hashable, Sendable {
         Self.isRestartedSeed(theirs, of: ours) || Self.isRestartedSeed(ours, of: theirs)
     }
 
+    /// Whether this node is the first node that the stranger's cluster has lost, and no other
+    /// process has joined it since.
+    package var hasLostThisNode: Bool {
+        theirs.isReceiverInPlaceOfFirstNode && ours.firstNodes == ours.size
+    }
+
+    /// A restarted node is known by its name. A first node need not have kept that, and is also
+    /// known by the seed that leads to it.
     private static func isRestartedSeed(_ seed: ClusterSummary, of other: ClusterSummary) -> Bool {
-        seed.isSelfSeeded && other.isReceiverFormerSeed && other.formerMembers > seed.size / 2
+        let isRenamed = other.isReceiverInPlaceOfFirstNode && !other.isReceiverFormerSeed
+        let renamed = isRenamed ? Int(seed.firstNodes) : 0
+        return seed.isSelfSeeded && (other.isReceiverFormerSeed || renamed > 0)
+            && Int(other.formerMembers) + renamed > seed.size / 2
     }
 }
 

@@ -6,7 +6,7 @@ package struct ClusterSummary: Hashable, Sendable, WireStruct {
     package static let layout = WireLayout(
         Self.init, \.name, \.size, \.epoch, \.isDisposable, \.seedDigest, \.ownSeeds,
         \.seedsInReceiversCluster, \.formerMembers, \.isSelfSeeded, \.isReceiverFormerSeed,
-        \.isReceiverMember)
+        \.isReceiverMember, \.firstNodes, \.isReceiverInPlaceOfFirstNode)
 
     /// The name of the sender.
     package var name: String
@@ -32,6 +32,11 @@ package struct ClusterSummary: Hashable, Sendable, WireStruct {
     var isReceiverFormerSeed = false
     /// Whether the sender's topology has a member with the receiver's name.
     package var isReceiverMember = false
+    /// If the sender is a first node (see `MemberRecord.isFirstNode`), the number of them in its
+    /// cluster, which is one for each core of its process. Otherwise 0.
+    var firstNodes: UInt16 = 0
+    /// Whether a seed of the sender leads to the receiver instead of a first node that is lost.
+    var isReceiverInPlaceOfFirstNode = false
 
     package var isValid: Bool { name.utf8.count <= GossipLimit.maxMemberNameLength }
 }

@@ -41,6 +41,9 @@ package final class NodeContext {
     private(set) var minOwnerCount = 0
     /// Whether this node is the cluster's only member and so serves every request locally.
     package private(set) var isSoleOwner = false
+    /// Why this node defers to a larger half of its deployment; nil unless it does. It is then not
+    /// ready and refuses writes, because both halves would grant the same lock (rule P5).
+    package var splitBrainProblem: String?
     /// This node's votes on the next topology; nil if it may have lost them in a restart.
     package private(set) var votes: RegisterVotes?
     /// Since when the node is known to have adopted every epoch that a previous boot had adopted
@@ -478,8 +481,9 @@ extension NodeContext {
 
     /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could
     /// reject timestamps from a clock that is unconfirmed or skewed, so such a node leaves writes
-    /// to the other members.
+    /// to the other members. So does a node that defers to a second cluster.
     package func requireClusterTime(_ id: RequestID) -> Bool {
+        if let splitBrainProblem { return reject(id, .notApplied(.notReady, splitBrainProblem)) }
         if isSoleOwner { return true }
         guard time.isKnown else { return reject(id, Self.timeUnknown) }
         guard time.skew.exceedsClockTolerance, topology?.members.count != 1 else { return true }

@@ -80,7 +80,7 @@ package struct WritePath: ~Copyable {
         // The general path serves the other levels, and reports a bad request or that this node
         // does not know the cluster time yet.
         guard (level ?? context.configuration.writeConsistency) == .quorum,
-            context.time.canAssignVersions,
+            context.time.canAssignVersions, context.splitBrainProblem == nil,
             GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
         else { return false }
         var id = id

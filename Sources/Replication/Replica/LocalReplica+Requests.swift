@@ -290,9 +290,9 @@ extension LocalReplica {
         expiry: GrepvineTime?,
         level: GrepvineConsistency?, _ context: NodeContext
     ) -> LocalWrite {
-        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize else {
-            return .needsCoordinator
-        }
+        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize,
+            context.splitBrainProblem == nil
+        else { return .needsCoordinator }
         guard context.isSoleOwner else {
             return writeSingleReplica(
                 key, partition, hash, value: value, contentType, expiry: expiry, context)

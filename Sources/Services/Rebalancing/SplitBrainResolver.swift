@@ -9,8 +9,6 @@ package struct SplitBrainResolver {
     private var outranked: (clusterID: NodeID, since: Instant)?
     /// The larger half to which this node defers.
     package private(set) var rival: RivalCluster?
-    /// The reason why this node is not ready; nil unless it defers.
-    package private(set) var problem: String?
     /// The clusters that the log has named, and whether it has named a seed too. Never iterated.
     private var logged: [NodeID: Bool] = [:]
 
@@ -30,11 +28,11 @@ package struct SplitBrainResolver {
             submit(to: reported, "that \(member.name) has met", through: [member.address], context)
         } else {
             rival = nil
-            problem = nil
+            context.splitBrainProblem = nil
         }
     }
 
-    /// Makes this node unready, or has it join the larger half if both are caches.
+    /// Makes this node unready and read-only, or has it join the larger half if both are caches.
     private mutating func submit(
         to larger: RivalCluster, _ place: String, through addresses: [GrepvineAddress],
         _ context: NodeContext
@@ -43,14 +41,16 @@ package struct SplitBrainResolver {
             "there is a second cluster named \(context.configuration.cluster) \(place), which is at"
             + " least as large"
         rival = larger
-        problem = reason + "; restart this node with --seeds, without --expect and without its data"
+        context.splitBrainProblem =
+            reason + "; restart this node with --seeds, without --expect and without its data"
         guard context.areMembersDisposable, larger.isDisposable else { return }
         context.log(.warning, "rejoining", ["reason": .text(reason)])
         context.perform(.rejoin(through: addresses))
     }
 
     /// The nodes of the largest other half, once it has outranked this one for two probe intervals.
-    /// Each side must first have learned of all its members, or each could defer to the other.
+    /// Each side must first have learned of all its members, or each could defer to the other. A
+    /// first node that is still alone has none to learn of.
     private mutating func confirmedLargerHalf(among strangers: [Stranger], _ context: NodeContext)
         -> [Stranger]
     {
@@ -62,9 +62,11 @@ package struct SplitBrainResolver {
         }
         let since = outranked?.clusterID == largest ? outranked?.since : nil
         outranked = (largest, since ?? context.now.instant)
-        guard let since else { return [] }
-        let confirmedAt = since + context.configuration.gossip.probeInterval * 2
-        return larger.filter { $0.clusterID == largest && confirmedAt <= $0.heardAt }
+        let confirmedAt = since.map { $0 + context.configuration.gossip.probeInterval * 2 }
+        return larger.filter {
+            $0.clusterID == largest
+                && ($0.hasLostThisNode || confirmedAt ?? .distantFuture <= $0.heardAt)
+        }
     }
 
     /// Tells the other members where this node's seeds lead, and of the larger half, to which

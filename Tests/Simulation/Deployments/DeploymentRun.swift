@@ -207,7 +207,8 @@ extension DeploymentRun {
         return sides[0]
     }
 
-    /// Restarts the node without seeds, which forms a second cluster at once. Returns that node.
+    /// Restarts the node without seeds, which forms a second cluster at once. It may return under
+    /// another name, as a container does. Returns that node.
     private func restartFirstNode(of deployment: Deployment) -> [SimulatedMachine] {
         let first = deployment.founders[0]
         for machine in deployment.founders { simulator.start(machine.index) }
@@ -215,6 +216,10 @@ extension DeploymentRun {
         simulator.crash(first.index)
         // A cache removes the node after 30 seconds.
         pause(upTo: random.oneIn(3) ? 50 : 2)
+        if random.oneIn(2) {
+            simulator.count("first node with another name")
+            first.rename("renamed")
+        }
         simulator.start(first.index)
         return [first]
     }
