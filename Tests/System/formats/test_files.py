@@ -134,7 +134,10 @@ def test_a_node_refuses_an_unknown_format_and_keeps_its_data(unpack, pattern, ha
         data += b"a later field"
     if path.suffix == ".records":
         data[40:44] = crc32c(data[:40])
-    elif path.parent.name == "records":
+    elif path.name == "new-files":
+        end = 12 + 8 * int.from_bytes(data[8:12], "little")
+        data[end:] = crc32c(data[:end])
+    elif path.name == "checkpoint":
         data[-4:] = crc32c(data[:-4])
     else:
         data[8:40] = hashlib.sha256(data[40:]).digest()
