@@ -82,6 +82,43 @@ struct JointQuorumTests {
             write.receiveQuorumRead(version(9)) == .finish(.conflict(version(9), isDefinite: true)))
     }
 
+    @Test(
+        "a write from before a move that only drops an owner has a known outcome (M8)",
+        arguments: 2...5)
+    func beforeDrop(owners: Int) {
+        for holders in 0..<1 << owners {
+            var write = WriteCoordinator(owners: nodes(owners), level: .quorum, version: version(5))
+            write.reroute(to: nodes(owners), rule: .joint)
+            var steps = nodes(owners).enumerated().map {
+                write.receive(holders >> $0 & 1 == 1 ? .accepted : Self.newer, from: $1)
+            }
+            steps.append(write.receiveQuorumRead(version(9)))
+            switch steps.first(where: { $0 != .wait }) {
+            case .finish(.written): #expect(holders.nonzeroBitCount * 2 > owners)
+            case .finish(.conflict(_, isDefinite: true)):
+                #expect(holders.nonzeroBitCount * 2 <= owners)
+            case let step: Issue.record("\(String(describing: step)) with holders \(holders)")
+            }
+        }
+    }
+
+    @Test("a write has lost if the one owner that remains never held it (M8)")
+    func lostToLastOwner() {
+        var write = WriteCoordinator(
+            owners: nodes(2), rule: .joint, level: .quorum, version: version(5))
+        write.reroute(to: nodes(1), rule: .majority)
+        let step = Self.receive([Self.newer], from: nodes(1), &write)
+        #expect(step == .finish(.conflict(version(9), isDefinite: true)))
+    }
+
+    @Test("the destination of a cancelled move does not count as an earlier holder (M8)")
+    func cancelledMove() {
+        var write = Self.writeFromBeforeJointPhase()
+        write.reroute(to: nodes(3), rule: .majority)
+        let step = Self.receive([.accepted, Self.newer, Self.newer], from: nodes(3), &write)
+        #expect(step == .finish(.conflict(version(9), isDefinite: true)))
+    }
+
     @Test("a request in a joint phase is refused without a joint quorum of live owners (W5)")
     func availability() {
         func failure(live: Int) -> QuorumFailure? {

@@ -30,9 +30,28 @@ struct TopologySeedTests {
     @Test("joins and leaves without a fault fail no Redis command (M8)")
     func plannedChanges() {
         // In the last, a node exits while its long transaction holds locks.
-        for seed in Self.seeds(4, where: { plan, _ in plan.isFaultless }) + [302_735] {
+        for seed in Self.seeds(4, where: { plan, _ in plan.isFaultless && plan.number % 5 == 0 })
+            + [302_735]
+        {
             #expect(Self.coverage(of: seed)["run without faults"] == 1)
         }
+    }
+
+    @Test(
+        "no planned change fails a Redis command on a node that stays (M8)",
+        arguments: TopologyScript.plannedChanges)
+    func plannedChange(_ script: TopologyScript) throws {
+        let seed = try #require(Self.seeds(1) { $1 == script }.first)
+        #expect(Self.coverage(of: seed)["script: \(script.scenario.rawValue)"] == 1)
+    }
+
+    @Test("the simulator detects a move that hides an outcome while it drops an owner (M8)")
+    func findsHiddenOutcome() {
+        let seeds = Self.seeds(12) { $1.scenario == .plannedInCache && $1.founders == 3 }
+        #expect(
+            SeedSearch.detects(.earlyHistoryStart, lastFoundAt: 419, among: seeds) {
+                $0.contains("without a fault (M8)")
+            })
     }
 
     @Test("the replicas of a destroyed machine are restored (M5)")

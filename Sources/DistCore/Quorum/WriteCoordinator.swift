@@ -91,6 +91,9 @@ package struct WriteCoordinator: Sendable {
     /// Index in `owners` of the destination of a move whose joint phase began during the write. It
     /// was in no quorum of the earlier epoch (rule M8).
     private var newcomerIndex: Int?
+    /// The number of owners before the joint phase, if that began during the write (rule M8).
+    private var oldOwnerCount: Int?
+    private var wasRerouted = false
     /// Whether any replica may hold the version (rule W4).
     private var mayHaveBeenApplied = false
     /// Whether the write was sent to a replica more than once, so that a rejection may not be
@@ -264,9 +267,9 @@ package struct WriteCoordinator: Sendable {
         }
         invariant(stored > 0, rule: "W1", "no owner has stored \(version)")
         guard level != .one, inZone * 2 <= local?.owners.count ?? 0 else { return }
-        if newcomerIndex != nil, accepted + passed == owners.count {
+        if let oldOwnerCount, accepted + passed == owners.count {
             QuorumRule.majority.assertQuorum(
-                accepted, of: owners.count - 1, rule: "M8", "have accepted a write before a move")
+                accepted, of: oldOwnerCount, rule: "M8", "have accepted a write before a move")
         } else {
             rule.assertQuorum(accepted, of: owners.count, rule: "W1", "have accepted a write")
         }
@@ -413,9 +416,10 @@ package struct WriteCoordinator: Sendable {
         !mayHaveBeenApplied && (isUnacceptedSoFar && haveAllPeersReplied || isAbsentFromPeers)
     }
 
-    /// Whether no quorum has held or will hold the version. A sole owner keeps no history.
+    /// Whether no quorum has held or will hold the version. A single node keeps no history, but
+    /// the one owner to which a write was rerouted does.
     private var isLost: Bool {
-        owners.count > 1 && quorum.isNeverRead(rejections: definiteRejections)
+        (owners.count > 1 || wasRerouted) && quorum.isNeverRead(rejections: definiteRejections)
             || kind == .new && isCertainlyAbsent
     }
 
@@ -423,7 +427,7 @@ package struct WriteCoordinator: Sendable {
     private var mayStillLose: Bool {
         needsQuorumRead
             || !haveAllPeersReplied
-                && (newcomerIndex != nil || kind == .new && isUnacceptedSoFar
+                && (oldOwnerCount != nil || kind == .new && isUnacceptedSoFar
                     || quorum.wasNeverRead(rejections: definiteRejections + pendingReplies))
     }
 
@@ -526,21 +530,25 @@ package struct WriteCoordinator: Sendable {
     package mutating func reroute(
         to next: [NodeID], rule: QuorumRule, local: LocalQuorum? = nil, destination: NodeID? = nil
     ) {
-        let gainsDestination =
+        let beginsJointPhase =
             quorum.isUnchanged && self.rule == .majority && rule == .joint
-            && next.count == owners.count + 1
             && Set(owners) == Set(next.filter { $0 != destination })
-        newcomerIndex = gainsDestination ? next.firstIndex { $0 == destination } : nil
+        let losesNewcomer = newcomerIndex.map { !next.contains(owners[$0]) } ?? false
+        oldOwnerCount = beginsJointPhase ? owners.count : nil
+        newcomerIndex = beginsJointPhase ? next.firstIndex { $0 == destination } : nil
         let deferred =
             next.count > 1 && local?.size != 1 ? deferredLocalIndex.map { owners[$0] } : nil
         let departed = owners.count { !next.contains($0) }
-        quorum = quorum.rerouted(ownerCount: next.count, rule: rule, departed: departed)
+        quorum = quorum.rerouted(
+            ownerCount: next.count, rule: rule, departed: departed,
+            departedEarlierOwners: departed - (losesNewcomer ? 1 : 0))
         owners = next
         replies = Array(repeating: nil, count: next.count)
         self.local = local
         deferredLocalIndex = deferred.flatMap(next.firstIndex)
         mayHaveBeenApplied = true
         wasRetransmitted = true
+        wasRerouted = true
         supersedingVersion = nil
     }
 
@@ -551,10 +559,10 @@ package struct WriteCoordinator: Sendable {
     /// that `additional` more owners accept it (rule M8). A majority of the old owners intersects
     /// every quorum so far, and no later one can miss the write if all others have a newer version.
     private func isChosenByOldOwners(_ additional: Int = 0) -> Bool {
-        guard let newcomerIndex else { return false }
+        guard let oldOwnerCount else { return false }
         let accepted = replies.indices.count { $0 != newcomerIndex && replies[$0] == .accepted }
         let covered = replies.count { $0 == .accepted || $0?.hasHigherVersion == true }
-        return accepted + additional >= quorum.adjacentSize && covered + additional >= owners.count
+        return (accepted + additional) * 2 > oldOwnerCount && covered + additional >= owners.count
     }
 }
 

@@ -43,9 +43,17 @@ struct WriteQuorum: Sendable {
     mutating func includePreviousEpoch() { earlierSize = min(earlierSize, adjacentSize) }
 
     /// The quorum for a new list of owners, which lacks `departed` of the present ones.
-    func rerouted(ownerCount: Int, rule: QuorumRule, departed: Int) -> WriteQuorum {
+    ///
+    /// - Parameter departedEarlierOwners: How many of those were owners in the earlier epochs too.
+    func rerouted(ownerCount: Int, rule: QuorumRule, departed: Int, departedEarlierOwners: Int)
+        -> WriteQuorum
+    {
         var next = WriteQuorum(ownerCount: ownerCount, rule: rule)
-        next.earlierSize = min(pastSize - departed, adjacentSize, next.adjacentSize)
+        next.earlierSize = min(size - departed, earlierSize - departedEarlierOwners, adjacentSize)
+        // Before a move that only drops an owner, a quorum was a majority of the same owners.
+        let beginsDrop =
+            rule.isJoint && !self.rule.isJoint && departed == 0 && ownerCount == self.ownerCount
+        if !beginsDrop { next.earlierSize = min(next.earlierSize, next.adjacentSize) }
         return next
     }
 }

@@ -308,8 +308,11 @@ extension LocalReplica {
         case true?: acknowledgement(of: record.version, store.hash(of: record))
         case false?: .superseded(newer)
         // The store's history does not show whether it ever held this version. In a one-node
-        // cluster it cannot have, because no other node could have sent it the write.
-        case nil: context.isSoleOwner ? .superseded(newer) : .supersededMayHaveHeld(newer)
+        // cluster it cannot have, because no other node could have sent it the write, unless
+        // the cluster has shrunk.
+        case nil where context.isSoleOwner && moves.historyStart(of: record.partition) == nil:
+            .superseded(newer)
+        case nil: .supersededMayHaveHeld(newer)
         }
     }
 

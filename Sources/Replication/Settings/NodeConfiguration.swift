@@ -209,6 +209,8 @@ public struct NodeConfiguration: Sendable {
         case undrainedPromises
         /// A new owner answers for versions from before it had caught up (violates M6).
         case nodeWideHistory
+        /// An owner stops answering for older versions before the joint phase ends (violates M8).
+        case earlyHistoryStart
         /// An old owner keeps the records of a partition that has moved away.
         case keptPartitions
         /// The owners that remain after a removal count as having caught up (violates M5).

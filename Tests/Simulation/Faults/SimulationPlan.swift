@@ -105,7 +105,7 @@ package struct SimulationPlan: Sendable {
     package private(set) var flushesDatabases = false
     /// The changes of the topology that an operator makes, as in one run in three.
     package private(set) var topologyScript: TopologyScript?
-    /// Whether nodes only join and leave, so that no command may fail (rule M8).
+    /// Whether all changes are planned, so that no command may fail (rule M8).
     package private(set) var isFaultless = false
     /// Whether the run is that of a cache with a `ShiftingPartition`.
     package private(set) var splitsCache = false
@@ -189,7 +189,14 @@ package struct SimulationPlan: Sendable {
         var plan = Self.scripted(nodes: 3, isPersistent: isPersistent)
         plan.number = number
         plan.seed = self.seed
-        plan.add(TopologyScript(plannedFrom: &random), &random)
+        let script =
+            seed % 5 == 0
+            ? TopologyScript(plannedFrom: &random) : random.pick(TopologyScript.plannedChanges)
+        plan.add(script, &random)
+        if script.scenario == .plannedInCache {
+            plan.isPersistent = false
+            plan.disks = plan.disks.map { _ in false }
+        }
         plan.skews = plan.skews.map { $0 / 10 }
         plan.isFaultless = true
         plan.hasRedisClients = true
@@ -519,6 +526,11 @@ package struct SimulationPlan: Sendable {
             configuration.limits.maxMemory = evictingMemory
             configuration.limits.eviction = .s3fifo
             configuration.limits.evictionHistorySize = 1
+        }
+        if topologyScript?.scenario == .plannedInCache {
+            // The cache never fills, so the checkers allow no loss.
+            configuration.limits.maxMemory = 64 << 20
+            configuration.limits.eviction = .s3fifo
         }
         if topologyScript?.scenario == .damagedCache {
             configuration.rebalance.autoRemoveAfter = .after(TopologyScript.autoRemoveAfter)

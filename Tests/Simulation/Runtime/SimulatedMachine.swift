@@ -71,6 +71,8 @@ final class SimulatedMachine {
         guard let process else { return false }
         return process.node.topology != nil && process.node.replica.recoveringCount == 0
     }
+
+    var isReady: Bool { process.map { $0.node.notReadyReason == nil } ?? false }
 }
 
 /// One run of a node, from start to crash: its state machine and the runtime state that the crash

@@ -643,7 +643,7 @@ extension Simulator {
         for connection in process.connections { abandon(connection) }
         // One crash in five also takes down the kernel, so inbound connections are not reset until
         // the machine is back.
-        let isSilent = Int.random(in: 0..<5, using: &random) == 0
+        let isSilent = Int.random(in: 0..<5, using: &random) == 0 && !plan.isFaultless
         if !isSilent { breakConnections(to: index) }
         failCalls(at: index)
         followers.disconnect(from: index)

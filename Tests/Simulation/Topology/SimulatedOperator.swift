@@ -11,6 +11,8 @@ struct SimulatedOperator {
     var subjects: [SimulatedMachine] = []
     /// Whether the current step's plan has been aborted.
     var hasAborted = false
+    /// The boot of the machine that the current step restarts.
+    var stoppedBoot = 0
     /// The index of the next spare machine.
     var nextSpare: Int
     /// The process that owes a reply. With one request at a time, none can affect a later step.

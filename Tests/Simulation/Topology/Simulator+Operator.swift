@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineFrontends
 import GrepvineReplication
 import GrepvineStorage
 
@@ -34,6 +35,7 @@ extension Simulator {
         guard let topology = topologies.latest, clusterOperator.pausedUntil <= now else { return }
         guard clusterOperator.hasBegunStep else { return begin(step, in: topology) }
         if continueRemovals(of: step, in: topology) { return }
+        if case .restart = step, continueRestart() { return }
         if step == .replace, topology.member(clusterOperator.subjects[1].id) != nil,
             topology.member(clusterOperator.subjects[0].id)?.state == .active
         {
@@ -77,6 +79,15 @@ extension Simulator {
             guard restartFormerMember(clusterOperator.subjects[0], in: topology) else { return }
         case .removeTwo, .removeBesideAbsentMember, .automaticRemoval, .loseTwo:
             guard beginRemovals(of: step) else { return }
+        case .stop(let count):
+            clusterOperator.subjects = machinesInService.shuffled(using: &random).suffix(count)
+            for machine in clusterOperator.subjects { shutDown(machine) }
+        case .restart(let index):
+            guard machinesInService.allSatisfy(\.isReady) else { return }
+            clusterOperator.subjects = [machines[index]]
+            clusterOperator.stoppedBoot = machines[index].boot
+            shutDown(machines[index])
+        case .setWeight: clusterOperator.subjects = [random.pick(machinesInService)]
         case .staleReplicas(let count): beginStaleness(of: count)
         case .outage: beginOutage()
         case .leave, .abortedLeave, .remove:
@@ -103,6 +114,39 @@ extension Simulator {
         start(machine.index)
     }
 
+    /// Does what the server does on SIGTERM. A disposable member leaves. Any other announces its
+    /// exit once it has answered its Redis clients, and remains a member.
+    private func shutDown(_ machine: SimulatedMachine) {
+        guard let process = machine.process else { return }
+        guard process.node.context.areMembersDisposable else {
+            process.node.isShuttingDown = true
+            return
+        }
+        drive(machine.index) { node, moment in
+            node.now = moment
+            node.announceStop()
+        }
+    }
+
+    /// Ends the process that a restart has shut down, and starts the next. Returns false once that
+    /// one runs.
+    private func continueRestart() -> Bool {
+        let machine = clusterOperator.subjects[0]
+        guard machine.boot == clusterOperator.stoppedBoot else { return false }
+        guard let process = machine.process else {
+            commission(machine)
+            return true
+        }
+        guard process.node.isShuttingDown, !process.node.hasRequestsInFlight,
+            process.redisSessions.allSatisfy(\.connection.isIdle)
+        else { return true }
+        process.isStopping = true
+        process.node.handle(.leaving, at: moment(machine))
+        writeCheckpoint(of: machine, leavesFiles: false)
+        drainEffects(machine)
+        return true
+    }
+
     /// Starts a machine that has left, once it has stopped and all members know that it has left.
     /// Returns whether it did.
     private func restartFormerMember(_ machine: SimulatedMachine, in topology: Topology) -> Bool {
@@ -124,8 +168,10 @@ extension Simulator {
         case _ where clusterOperator.hasAborted: true
         case .join, .rejoin, .abortedJoin: subjects.allSatisfy { topology.member($0.id) != nil }
         case .leave, .leaveAgain, .abortedLeave, .remove, .removeTwo, .removeBesideAbsentMember,
-            .automaticRemoval, .loseTwo:
+            .automaticRemoval, .loseTwo, .stop:
             subjects.allSatisfy { topology.member($0.id) == nil }
+        case .restart: subjects[0].isReady
+        case .setWeight(let weight): topology.member(subjects[0].id)?.weight == weight
         case .replace: topology.member(subjects[0].id) == nil
         case .staleReplicas, .outage: true
         case .enableAutomaticRemoval: Self.removesAutomatically(topology)
@@ -143,6 +189,7 @@ extension Simulator {
                 name: "auto-remove-after",
                 value: "\(TopologyScript.autoRemoveAfter.wholeMilliseconds)ms")
         case .setReplicas(let replicas): .set(name: "replicas", value: "\(replicas)")
+        case .setWeight(let weight): .set(name: "weight.\(names[0])", value: "\(weight)")
         default: nil
         }
     }
@@ -155,7 +202,9 @@ extension Simulator {
         switch step {
         case .join, .rejoin, .abortedJoin:
             count(clusterOperator.subjects.count > 1 ? "join of several nodes" : "join")
-        case .leave, .leaveAgain, .abortedLeave: count("leave")
+        case .leave, .leaveAgain, .abortedLeave, .stop: count("leave")
+        case .restart: count("restart in place")
+        case .setWeight: count("change of a weight")
         case .replace: count("leave during a join")
         case .loseTwo: count("loss of two disposable members")
         case .setReplicas: count("change of replicas")

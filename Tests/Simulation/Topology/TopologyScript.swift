@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// The changes of the topology that the simulated operator makes in one run, in order.
-package struct TopologyScript: Sendable {
+package struct TopologyScript: Equatable, Sendable {
     /// A kind of script.
     package enum Scenario: String, CaseIterable, Sendable {
         case oneToThree = "1 → 3"
@@ -9,7 +9,8 @@ package struct TopologyScript: Sendable {
         case joinThenLeave = "away and back by join and leave"
         case leaveThenRejoin = "away and back by leave and rejoin"
         case mixed = "mixed changes"
-        case planned = "joins and leaves without faults"
+        case planned = "planned changes without faults"
+        case plannedInCache = "planned changes of a cache without faults"
         case twoOfFiveReplicas = "removal of two of five replicas"
         case secondRemoval = "second removal"
         case automaticRemoval = "automatic removal"
@@ -27,6 +28,10 @@ package struct TopologyScript: Sendable {
         case leave
         /// Makes the machine of the previous step leave.
         case leaveAgain
+        /// Shuts this number of a cache's machines down together, so that they leave.
+        case stop(Int)
+        /// Shuts the machine with this index down as SIGTERM does, and starts it again.
+        case restart(Int)
         /// Destroys a machine and removes its member.
         case remove
         /// Destroys two machines, and removes their members with one request or with two.
@@ -47,6 +52,8 @@ package struct TopologyScript: Sendable {
         /// last.
         case outage
         case setReplicas(Int)
+        /// Changes the weight of one member.
+        case setWeight(UInt16)
         /// Begins a join or a leave, and aborts it when this percentage of its moves is left.
         case abortedJoin(percentLeft: Int)
         case abortedLeave(percentLeft: Int)
@@ -120,6 +127,28 @@ package struct TopologyScript: Sendable {
         ])
     }
 
+    /// The scripts that shrink a cluster, restart its nodes, change its settings or abort a plan.
+    package static let plannedChanges: [TopologyScript] = {
+        let restarts = (0..<3).map(Step.restart)
+        let ofCaches: [(Int, [Step])] = [
+            (3, restarts), (3, [.stop(1), .stop(1), .join(2)]), (5, [.stop(2)]), (3, [.replace]),
+        ]
+        let others: [(Int, [Step])] = [
+            (3, restarts), (3, [2, 1, 3].map(Step.setReplicas)),
+            (3, [.setReplicas(1), .leave, .leave]), (5, [5, 3].map(Step.setReplicas)),
+            (4, [.setWeight(300)]), (3, [.abortedJoin(percentLeft: 50)]),
+            (4, [.abortedLeave(percentLeft: 50)]),
+        ]
+        return ofCaches.map { TopologyScript(.plannedInCache, founders: $0, $1) }
+            + others.map { TopologyScript(.planned, founders: $0, $1) }
+    }()
+
+    private init(_ scenario: Scenario, founders: Int, _ steps: [Step]) {
+        self.scenario = scenario
+        self.founders = founders
+        self.steps = steps
+    }
+
     /// Whether the cluster must cope without any administrative command.
     var isUnattended: Bool { scenario == .redeployedCache || scenario == .damagedCache }
 
@@ -147,7 +176,10 @@ package struct TopologyScript: Sendable {
     var mayReturnPartitions: Bool { steps.count > 1 || steps.contains { $0.abortPercent != nil } }
 
     /// The fewest members that the cluster has at any time.
-    var minMembers: Int { [.oneToThree, .threeToOne, .redeployedCache].contains(scenario) ? 1 : 3 }
+    var minMembers: Int {
+        [.oneToThree, .threeToOne, .redeployedCache, .planned, .plannedInCache].contains(scenario)
+            ? 1 : 3
+    }
 }
 
 extension TopologyScript.Step {

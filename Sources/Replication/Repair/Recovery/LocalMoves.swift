@@ -23,6 +23,9 @@ package struct LocalMoves {
     /// For each joint partition, an upper bound on the ballots promised before the joint phase.
     private var drainLimits: [Partition: HybridTimestamp] = [:]
     private var historyStarts: [Partition: HybridTimestamp] = [:]
+    /// The node's clock at the end of each joint partition's catch-up. It starts the history only
+    /// when the joint phase ends, because the former owner answers for itself until then (rule M8).
+    private var catchUpEnds: [Partition: HybridTimestamp] = [:]
     /// The node's clock at the end of its latest catch-up.
     private(set) var caughtUpAt = HybridTimestamp(rawValue: 0)
     /// Until when purges wait in the partitions that a learner is copying from this node.
@@ -63,9 +66,16 @@ package struct LocalMoves {
             Partition.all.filter { new.nextMove(of: $0)?.destination == context.id })
         copied = PartitionSet(copied.elements.filter(learning.contains))
         for partition in Partition.all where new.changedAt(partition) >= (old?.epoch ?? 0) + 1 {
+            let isNextEpoch = new.epoch == (old?.epoch ?? 0) + 1
+            let keepsSource =
+                isNextEpoch
+                && old?.move(of: partition)?.source.map { new.isOwner($0, of: partition) } == true
+            if let end = catchUpEnds.removeValue(forKey: partition), !keepsSource {
+                historyStarts[partition] = max(end, historyStarts[partition] ?? end)
+            }
             // The catch-up has set the start of the history, and a joint quorum needs no more.
             let isHandedOver =
-                caughtUp.contains(partition) && new.epoch == (old?.epoch ?? 0) + 1
+                caughtUp.contains(partition) && isNextEpoch
                 && old?.owners(of: partition).allSatisfy { new.member($0) != nil } == true
             forgetCatchUp(of: partition)
             receiving.remove(partition)
@@ -114,13 +124,16 @@ package struct LocalMoves {
     }
 
     /// Records that enough sources are done.
-    ///
-    /// - Parameter clock: The node's latest timestamp, which is above those of all sources.
-    mutating func finishCatchUp(of partition: Partition, clock: HybridTimestamp) {
+    mutating func finishCatchUp(of partition: Partition, _ context: NodeContext) {
+        // The node's latest timestamp is above those of all sources.
+        let clock = context.clock.latest
         forgetCatchUp(of: partition)
         unsynced.insert(partition)
         caughtUpAt = clock
-        historyStarts[partition] = max(clock, historyStarts[partition] ?? clock)
+        catchUpEnds[partition] = clock
+        if context.configuration.plantedBugs.contains(.earlyHistoryStart) {
+            historyStarts[partition] = clock
+        }
     }
 
     /// Whether `beginSync` has partitions to cover.

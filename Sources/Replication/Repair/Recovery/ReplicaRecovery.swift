@@ -736,7 +736,7 @@ extension ReplicaRecovery {
                             && count > topology.maxStaleOwners(of: partition),
                     rule: "M3",
                     "\(partition) has caught up with only \(count) of \(owners.count) old owners")
-                replica.moves.finishCatchUp(of: partition, clock: context.clock.latest)
+                replica.moves.finishCatchUp(of: partition, context)
             }
             // The sources are read in turn, so that the second sends only what the first lacked.
             guard let source = missing.first else { continue }
