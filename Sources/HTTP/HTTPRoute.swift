@@ -63,6 +63,12 @@ struct HTTPRoute: Sendable {
         console,
     ].flatMap { $0 }
 
+    /// Whether the route is open or for diagnosis, so that a starting node answers it at once.
+    var describesNode: Bool {
+        if case .open = permission { return true }
+        return ["getMetrics", "getStatus", "getTopology"].contains(name)
+    }
+
     var changesData: Bool { !isReadOnly && !["GET", "HEAD", "PROPFIND"].contains(method) }
 
     /// Returns the route for a request, and the value of its placeholder. Throws 404 for an unknown

@@ -77,6 +77,8 @@ package final class HTTPSession {
                         try hostCheck.verify(exchange.call.request.header("host"))
                     }
                     let route = try exchange.resolve(in: routes)
+                    exchange.isThrottled = node.isHoldingRequests && !route.describesNode
+                    if exchange.isThrottled { return }
                     guard try authenticate(&exchange.call, for: route, node) else { return }
                     exchange.call.beginSpan(for: route, isEncrypted: origin.isEncrypted)
                     try exchange.start(route, &output)

@@ -771,6 +771,7 @@ extension GrepvineServer {
         case .restart(let state):
             stopTracing()
             node = node.restarting(as: state)
+            node.holdRequestsWhileConnecting()
             startTracing()
         case .shutDown:
             hasLeft = true

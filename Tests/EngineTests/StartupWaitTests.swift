@@ -45,6 +45,38 @@ struct StartupWaitTests {
         #expect(!isHolding)
     }
 
+    @Test(
+        "a node that finds no cluster says why after one second",
+        arguments: [("GET", "looking for cluster"), ("AUTH", "cannot check credentials")])
+    func noCluster(command: String, reason: String) {
+        let lone = TestNode {
+            $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
+            $0.requiresAuthentication = command == "AUTH"
+        }
+        lone.node.holdRequestsWhileConnecting()
+        let client = TestRedisClient(lone)
+        #expect(client.call(command, "word") == "")
+        lone.advance(.milliseconds(1100))
+        let reply = client.proceed()
+        #expect(reply.hasPrefix("-CLUSTERDOWN") && reply.contains(reason))
+    }
+
+    @Test("requests wait for each step towards an admission, but never beyond their timeout")
+    func admission() {
+        let lone = TestNode { $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)] }
+        var wait = StartupWait(lone.node.context)
+        let steps: [(seconds: Int, admission: ClusterFormation.Admission?, holds: Bool)] = [
+            (0, nil, true), (0, .topology, true), (3, .rebalance(epoch: 2), true),
+            (1, .rebalance(epoch: 2), false), (9, .rebalance(epoch: 2), false),
+            (1, .decision(after: 7), true), (3, .decision(after: 7), true), (0, nil, false),
+        ]
+        for (number, step) in steps.enumerated() {
+            lone.advance(.seconds(step.seconds))
+            let holds = wait.holdsRequests(expecting: step.admission, lone.node.context)
+            #expect(holds == step.holds, "step \(number)")
+        }
+    }
+
     @Test("a single node does not wait")
     func alone() {
         let single = TestNode()

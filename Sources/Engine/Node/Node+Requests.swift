@@ -305,10 +305,10 @@ extension Node {
         }
     }
 
-    /// Holds back client requests until the node has tried to connect to each member and has
-    /// learned the cluster time, for at most `StartupWait.limit`.
+    /// Holds back client requests until the node has joined its cluster, has tried to connect to
+    /// each member and has learned the cluster time, within the limits of `StartupWait`.
     package func holdRequestsWhileConnecting() {
-        startupWait = StartupWait(deadline: context.now.instant + StartupWait.limit)
+        startupWait = StartupWait(context)
         pubSub.holdMessagesWhileConnecting(context)
         updateStartupWait(after: .wake)
     }
@@ -316,9 +316,10 @@ extension Node {
     /// Ends the wait if it is over. The periodic work wakes the node in time for the deadline.
     func updateStartupWait(after event: NodeEvent) {
         if case .linkDown(let peer) = event { startupWait?.unreached.insert(peer) }
-        guard let wait = startupWait else { return }
-        isHoldingRequests = wait.holdsRequests(context)
-        if !isHoldingRequests { startupWait = nil }
+        let admission = formation.expectedAdmission(context)
+        isHoldingRequests =
+            !isShuttingDown && startupWait?.holdsRequests(expecting: admission, context) == true
+        if !isHoldingRequests, context.topology != nil { startupWait = nil }
     }
 
     /// Reserves memory for the reply and returns true, or queues the work and returns false.

@@ -99,8 +99,8 @@ package final class Node {
     /// Set while more requests are about to follow. Atomic commands are held back meanwhile, so
     /// that those on the same key share one Paxos round.
     package var isBatching = false
-    /// Set while `startupWait` is, so that the check before each request reads one Bool.
-    var isHoldingRequests = false
+    /// Whether front ends keep all logins and commands waiting, as `startupWait` has decided.
+    package internal(set) var isHoldingRequests = false
     var startupWait: StartupWait?
     private var nextMaintenance = Instant.start
 
@@ -205,7 +205,7 @@ package final class Node {
         case .wake: wake()
         }
         dispatchEvents()
-        if isHoldingRequests { updateStartupWait(after: event) }
+        if startupWait != nil { updateStartupWait(after: event) }
         if !isBatching {
             startReady()
             publishChanges()

@@ -335,6 +335,9 @@ package final class RPCSession {
         switch authorization.authenticate(hello, from: origin, node: node) {
         case .accepted: break
         case .pending: return
+        case .refused(let failure) where failure.code == .notReady && node.isHoldingRequests:
+            isThrottled = true
+            return
         case .refused(let failure):
             return reject(failure, header.requestID, output: &output)
         }
@@ -364,6 +367,10 @@ package final class RPCSession {
     ) {
         let id = RequestID(session: self.id, number: header.requestID)
         let request = try? Request(decoding: body)
+        if node.isHoldingRequests, request?.describesNode == false {
+            isThrottled = true
+            return
+        }
         let replyBytes = request.flatMap(node.expectedReplyBytes)
         if let replyBytes {
             guard node.canAcceptRequests,
@@ -547,6 +554,16 @@ extension Response {
         case .atomic(.error(_, let code), _):
             code == .wrongType ? GrepvineError.Code.wrongType.rawValue : "command-error"
         default: nil
+        }
+    }
+}
+
+extension Request {
+    /// Whether the request is for diagnosis or discovery, which a starting node answers at once.
+    fileprivate var describesNode: Bool {
+        switch self {
+        case .topology, .topologyReport, .members, .health, .settings, .keyring, .chaos: true
+        default: false
         }
     }
 }

@@ -159,7 +159,8 @@ package final class RedisConnection {
         lastActivityTime = node.now
         if maxReplySize == .max { maxReplySize = node.context.limits.maxReplySize }
         readTime = coldValueWait.readTime(now: node.now.instant)
-        isThrottled = false
+        isThrottled = node.isHoldingRequests && !input.isEmpty
+        guard !isThrottled else { return parser.discardPrepared() }
         queue.maxBytes = 8 * output.highWaterMark
         if !gate.hasCaller { openCaller(node: node) }
         repeat {

@@ -103,6 +103,34 @@ package struct ClusterFormation {
             && replacementTarget(context) == nil
     }
 
+    /// What a node without a topology waits for, if it becomes a member without an operator's help.
+    package enum Admission: Equatable {
+        /// It has found a cluster, or enough nodes to form one.
+        case topology
+        /// The rebalance that began in this epoch must finish first.
+        case rebalance(epoch: UInt64)
+        /// It joins in the epoch after this one, or replaces a dead member.
+        case decision(after: UInt64)
+    }
+
+    /// The admission that this node can expect; nil if it is a member or cannot join as things are.
+    package func expectedAdmission(_ context: NodeContext) -> Admission? {
+        guard context.topology == nil, !context.configuration.staysOut else { return nil }
+        guard let cluster = foreignTopology else {
+            let isFound = clusterFoundAt != nil || context.gossip.clusterID != NodeID.none
+            return isFound || enoughNodesSince != nil ? .topology : nil
+        }
+        if let member = replacementTarget(context) {
+            let seen = context.gossip.member(member.id)
+            let isGone = seen?.liveness != .alive || seen?.address == context.configuration.address
+            return isGone ? .decision(after: cluster.epoch) : nil
+        }
+        guard wantsToJoin(context), cluster.settings.values["auto-join"] != "off" else {
+            return nil
+        }
+        return cluster.plan.map { .rebalance(epoch: $0.epoch) } ?? .decision(after: cluster.epoch)
+    }
+
     /// Makes a node without a topology follow the cluster that it has found, or gives up one that
     /// has vanished. Must be called periodically, and when a stranger is seen.
     package mutating func chooseCluster(_ context: NodeContext) {
