@@ -27,7 +27,8 @@ public struct GrepvineServerConfiguration: Sendable {
     /// When the write-ahead log is synced to disk. The default is `batch`.
     public var fsync = NodeSyncPolicy.batch
     /// The way in which the node shuts down when its task is cancelled. With the default, nil, a
-    /// node with a data directory stops, and one without leaves within 25 seconds.
+    /// node with a data directory stops, and one without leaves. It gives up only after 25 seconds
+    /// in which the handover has made no progress.
     public var shutdown: GrepvineShutdown?
     /// The destinations of the node's logs and metrics, which the node's thread calls. Without a
     /// logger the node logs to standard error. Clients from `makeClient` inherit the hooks.

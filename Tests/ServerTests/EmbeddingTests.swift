@@ -172,6 +172,28 @@ struct EmbeddingTests {
         #expect([step(nil, at: 5), step(nil, at: 6)] == ["wait", "stop"])
     }
 
+    @Test("progress prolongs a leave without a timeout, and no other")
+    func progressingDeparture() {
+        var departure = Departure()
+        departure.add(.init(timeout: nil, deadline: .start + Departure.stallTimeout, caller: nil))
+        departure.add(.init(timeout: .seconds(30), deadline: .start + .seconds(30), caller: nil))
+        func failure(at seconds: Int, moves: Int, bytes: Int) -> Substring? {
+            let now = Instant.start + .seconds(seconds)
+            departure.record(.init(plan: 2, remainingMoves: moves, receivedBytes: bytes), now: now)
+            guard case .fail(_, let failure) = departure.advance(state: .leaving, now: now) else {
+                return nil
+            }
+            return failure.message.prefix { $0 != ":" }
+        }
+        #expect(failure(at: 20, moves: 9, bytes: 0) == nil)
+        #expect(failure(at: 40, moves: 8, bytes: 0) == "the node has not left within 30.0 seconds")
+        #expect(failure(at: 60, moves: 8, bytes: 5) == nil)
+        #expect(failure(at: 84, moves: 8, bytes: 5) == nil)
+        #expect(
+            failure(at: 85, moves: 8, bytes: 5) == "the leave has made no progress for 25.0 seconds"
+        )
+    }
+
     @Test("a refused leave is definite only if every proposal was", arguments: [false, true])
     func departureOutcome(isFirstDefinite: Bool) {
         var departure = Departure()

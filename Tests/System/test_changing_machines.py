@@ -98,6 +98,49 @@ def test_a_node_with_only_seeds_does_not_keep_the_others_from_forming(new_cluste
     assert founders[0].metrics()["topology_members"] == 4
 
 
+def test_no_increment_fails_while_three_nodes_shrink_to_one(new_cluster):
+    cluster = new_cluster(*CACHE)
+    staying, *leaving = cluster.start(3)
+    replies = []
+    with Connection(staying.resp) as connection:
+        def increment():
+            replies.extend(connection.pipeline([("INCR", key) for key in KEYS]))
+
+        with repeating(increment):
+            for node in leaving:
+                stop(cluster, node)
+    assert [reply for reply in replies if isinstance(reply, ReplyError)] == []
+    assert read(staying) == {b"%d" % (len(replies) // len(KEYS))}
+
+
+@pytest.mark.parametrize("flags", [CACHE, ()], ids=["joining", "replacing"])
+@pytest.mark.parametrize("protocol", ["redis", "http"])
+def test_a_restarted_node_holds_commands_until_it_is_a_member(new_cluster, flags, protocol):
+    cluster = new_cluster(*flags)
+    node, other, _ = cluster.start(3)
+    assert write(other, "value") == []
+    node.stop()
+    node.start()
+
+    def first_reply():
+        with contextlib.suppress(ConnectionRefusedError):
+            if protocol == "redis":
+                return read(node)
+            return {node.get(f"/v1/keys/{KEYS[0]}").encode()}
+
+    assert wait_until("the node replies", first_reply, pause=0.01) == {b"value"}
+
+
+def test_the_rebalancing_rate_does_not_hold_up_a_stopping_node(new_cluster):
+    # At this rate the handover would take over a minute.
+    cluster = new_cluster(
+        *CACHE, "--replicas", 1, "--rebalance-bandwidth", "64k", "--leave-timeout", "30s")
+    staying, leaving = cluster.start(2)
+    assert write(staying, "x" * 20_000) == []
+    stop(cluster, leaving)
+    assert read(staying) == {b"x" * 20_000}
+
+
 def test_nodes_that_stop_together_do_not_wait_for_each_other(new_cluster):
     cluster = new_cluster(*CACHE, "--leave-timeout", "1h")
     stop(cluster, *cluster.start(4))
@@ -231,9 +274,9 @@ def test_a_node_that_restarts_during_its_leave_joins_again(new_cluster):
     first, _, third = cluster.start(3)
     assert write(first, "x" * 20_000) == []
     cluster.require("config", "set", "rebalance-bandwidth", "64k")
-    third.process.terminate()
+    first.require("leave", third.name, "--no-wait")
     wait_until("the leave begins", lambda: first.metrics()["rebalance_remaining_moves"])
-    third.stop()
+    third.kill()
     third.start()
     wait_until("the node recovers", lambda: "recovery-started" in third.log())
     first.require("config", "set", "rebalance-bandwidth", "1g")

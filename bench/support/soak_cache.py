@@ -17,10 +17,8 @@ from .soak_applications import BUCKET_TIME, Application, Customers, Erasure, Fie
 from .soak_attachments import Attachments
 from .soak_run import Run, expect_level
 
-# A journal of the default size would still be growing at the end of the hour. When all nodes share
-# two cores, three of them can need more than the default time to hand over together.
-FLAGS = ("--max-memory", "256m", "--eviction", "s3fifo", "--journal-memory", "1m",
-         "--leave-timeout", "90s")
+# A journal of the default size would still be growing at the end of the hour.
+FLAGS = ("--max-memory", "256m", "--eviction", "s3fifo", "--journal-memory", "1m")
 TRACE_RATE, EVENT_DELAY = 200, 20
 # One node runs for the last 27 minutes, longer than any other, so that a leak shows.
 EVENTS = """fill rest redeploy grow loss shrink enlarge grow shrink reduce

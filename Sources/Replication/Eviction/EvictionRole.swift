@@ -81,6 +81,7 @@ struct EvictionRole {
     }
 
     private mutating func configure(_ store: inout RecordStore, _ context: NodeContext) {
+        let wasDeferring = isDeferring
         isDeferring = shouldDefer(context)
         guard context.evicts, let topology = context.topology else { return }
         if isDeferring || !store.isEvicting {
@@ -88,7 +89,9 @@ struct EvictionRole {
         }
         let owned = topology.partitions(ownedBy: context.id)
         let partitions = isDeferring ? [] : owned + overflowing.elements
-        store.markAsRead(in: PartitionSet(partitions.filter { deciding?.contains($0) == false }))
+        // A partition that moves here brings its frequencies, which marks would level.
+        if wasDeferring { store.markAsRead(in: PartitionSet(partitions)) }
+        store.isReceivingPartitions = topology.incomingPartitions(of: context.id) > 0
         deciding = PartitionSet(partitions)
         store.configureEviction(
             owned: owned, deciding: partitions, notifiesOwners: topology.maxOwnersPerPartition > 1)

@@ -250,6 +250,11 @@ extension LocalReplica {
         return outcome
     }
 
+    /// Takes over the count of reads that came with a copied record (rule E2).
+    func raiseFrequency(of record: RecordView, to frequency: UInt8) {
+        store.raiseFrequency(of: record, to: frequency)
+    }
+
     /// Merges a record that anti-entropy or recovery copied from another owner.
     func mergeCopy(
         _ record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,

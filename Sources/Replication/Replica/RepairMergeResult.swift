@@ -57,10 +57,12 @@ extension LocalReplica {
     /// partition; the records before it remain merged.
     func mergeCopies(
         _ bytes: UnsafeRawBufferPointer, from horizons: HorizonList,
-        collectingKeyHashes: Bool = false, admission: WriteAdmission = .ordinary,
+        collectingKeyHashes: Bool = false, frequencies: [UInt8] = [],
+        admission: WriteAdmission = .ordinary,
         accepts: (Partition) -> Bool, _ context: NodeContext
     ) -> RepairMergeResult? {
         var remaining = bytes
+        var frequencies = frequencies[...]
         var merged = RepairMergeResult()
         while !remaining.isEmpty {
             guard let record = RecordView.validated(remaining, checkingCRC: false),
@@ -72,6 +74,9 @@ extension LocalReplica {
             mergeCopy(
                 record, from: horizons[record.partition], admission: admission, &merged,
                 context)
+            if let frequency = frequencies.popFirst(), frequency > 0 {
+                raiseFrequency(of: record, to: frequency)
+            }
             remaining = UnsafeRawBufferPointer(rebasing: remaining[record.size...])
         }
         return merged

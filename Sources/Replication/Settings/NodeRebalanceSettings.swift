@@ -9,7 +9,8 @@ public struct NodeRebalanceSettings: Sendable {
     /// The part of a cache that may remove dead members. Default: `majority`.
     public var autoRemoveQuorum = RemovalQuorum.majority
     /// The maximum rate at which one node receives partitions, in bytes per second. A transfer is
-    /// limited to 64 MiB per second while either side serves clients. Default: 2 GiB.
+    /// limited to 64 MiB per second while either side serves clients. Neither limit applies while
+    /// a member that is shutting down hands its partitions over. Default: 2 GiB.
     public var bandwidth = 2 << 30
     /// The maximum number of partitions that one node receives at once. Default: 8.
     public var concurrency = 8

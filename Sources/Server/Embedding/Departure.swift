@@ -5,10 +5,25 @@ import GrepvineDistCore
 struct Departure {
     /// A party that waits for the leave.
     struct Request {
-        let timeout: Duration
-        let deadline: Instant
+        /// The limit on the whole leave; nil if only the time without progress is limited.
+        let timeout: Duration?
+        var deadline: Instant
         /// The caller of `leave`; nil if the node is shutting down and stops in any case.
         let caller: CheckedContinuation<Void, any Error>?
+    }
+
+    /// How far the cluster's current plan has come.
+    struct Progress {
+        /// The epoch in which the plan began; nil without a plan.
+        var plan: UInt64?
+        var remainingMoves = 0
+        /// The bytes that the members have received and had room for. One partition can take long.
+        var receivedBytes = 0
+
+        func isAhead(of other: Progress) -> Bool {
+            plan != other.plan || remainingMoves < other.remainingMoves
+                || receivedBytes > other.receivedBytes
+        }
     }
 
     /// The action that the server must take next.
@@ -19,6 +34,9 @@ struct Departure {
         case fail([Request], GrepvineError)
     }
 
+    /// How long a leave without a timeout may make no progress. Kubernetes kills a container after
+    /// 30 seconds by default, and the node should have said why by then.
+    static let stallTimeout = Duration.seconds(25)
     private static let retryInterval = Duration.seconds(1)
 
     private(set) var requests: [Request] = []
@@ -27,6 +45,7 @@ struct Departure {
     /// Whether a topology has listed the node as leaving.
     private var hasBegun = false
     private var refusal: GrepvineError?
+    private var progress = Progress()
 
     mutating func add(_ request: Request) {
         if requests.isEmpty {
@@ -34,6 +53,15 @@ struct Departure {
             refusal = nil
         }
         requests.append(request)
+    }
+
+    /// Gives the requests without a timeout more time if the plan has advanced.
+    mutating func record(_ new: Progress, now: Instant) {
+        guard new.isAhead(of: progress) else { return }
+        progress = new
+        for index in requests.indices where requests[index].timeout == nil {
+            requests[index].deadline = now + Self.stallTimeout
+        }
     }
 
     /// Returns the next step. `state` is the node's state in its topology, or nil if it has left.
@@ -78,11 +106,14 @@ struct Departure {
 
     mutating func takeRequests() -> [Request] { exchange(&requests, with: []) }
 
-    private func timeoutFailure(after timeout: Duration) -> GrepvineError {
+    private func timeoutFailure(after timeout: Duration?) -> GrepvineError {
         let detail =
             hasBegun ? "its partitions are still moving" : refusal?.message ?? "no decision yet"
+        let cause =
+            timeout.map { "the node has not left within \($0)" }
+            ?? "the leave has made no progress for \(Self.stallTimeout)"
         return GrepvineError(
-            .timedOut, "the node has not left within \(timeout): \(detail)",
+            .timedOut, "\(cause): \(detail)",
             isDefinite: !hasBegun && !isAwaitingReply && refusal?.isDefinite == true)
     }
 }

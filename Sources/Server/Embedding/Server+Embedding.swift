@@ -189,13 +189,14 @@ extension GrepvineServer {
     /// The leave joins a rebalance in progress. A node that has not joined a cluster only
     /// stops. The call ignores cancellation, so that a cancelled task can use it to clean up.
     ///
-    /// - Parameter timeout: The time limit.
+    /// - Parameter timeout: The time limit. With the default, nil, the call times out only after
+    ///   25 seconds in which the handover has made no progress.
     /// - Throws: A `GrepvineError`, after which the node keeps running: `badRequest` if too few
     ///   members would remain for the replication factor, `overloaded` if they lack the space,
     ///   `conflict` if an operator aborts the leave, or `timedOut`. A leave that has begun
     ///   continues after a timeout. The code is `notRunning` if the node is not running, or is
     ///   stopped before it has left.
-    public func leave(timeout: Duration = .seconds(60)) async throws {
+    public func leave(timeout: Duration? = nil) async throws {
         try await perform { $0.beginDeparture(timeout: timeout, caller: $1) }
     }
 
@@ -203,21 +204,23 @@ extension GrepvineServer {
     package func shutDown() { _ = commands.post { $0.shutDownAsConfigured() } }
 
     func shutDownAsConfigured() {
-        // Kubernetes kills a container after 30 seconds.
-        let usual: GrepvineShutdown = disk == nil ? .leave(timeout: .seconds(25)) : .stop
-        guard case .leave(let timeout) = configuration.shutdown ?? usual, stopDeadline == nil else {
-            return beginShutdown()
-        }
+        let timeout: Duration? =
+            if case .leave(let timeout) = configuration.shutdown { timeout } else { nil }
+        let leaves = configuration.shutdown == nil ? disk == nil : timeout != nil
+        guard leaves, stopDeadline == nil else { return beginShutdown() }
         node.announceStop()
         beginDeparture(timeout: timeout, caller: nil)
     }
 
-    private func beginDeparture(timeout: Duration, caller: CheckedContinuation<Void, any Error>?) {
-        let limit = min(max(timeout, .zero), .seconds(365 * 86_400))
+    private func beginDeparture(timeout: Duration?, caller: CheckedContinuation<Void, any Error>?) {
+        let limit = timeout.map { min(max($0, .zero), .seconds(365 * 86_400)) }
+        let wait = limit ?? Departure.stallTimeout
         departure.add(
-            Departure.Request(timeout: limit, deadline: now.instant + limit, caller: caller))
+            Departure.Request(timeout: limit, deadline: now.instant + wait, caller: caller))
         guard stopDeadline == nil else { return }
-        logEvent(.info, "leave-requested", ["timeout": .duration(limit)])
+        logEvent(
+            .info, "leave-requested", ["timeout": .duration(wait)],
+            hint: limit == nil ? "the timeout starts again whenever the handover advances" : nil)
         advanceDeparture()
     }
 
@@ -229,6 +232,10 @@ extension GrepvineServer {
             logEvent(.info, "leave-skipped", ["reason": "too few members keep running"])
             return beginShutdown()
         }
+        let progress = Departure.Progress(
+            plan: view.topology.plan?.epoch, remainingMoves: view.topology.remainingMoves,
+            receivedBytes: view.storedBytesOfPlan)
+        departure.record(progress, now: now.instant)
         take(departure.advance(state: state, now: now.instant))
     }
 
@@ -246,6 +253,7 @@ extension GrepvineServer {
         drainEffects()
         stopTracing()
         node = node.rejoining(through: addresses)
+        node.holdRequestsWhileConnecting()
         startTracing()
         publishStatus()
     }

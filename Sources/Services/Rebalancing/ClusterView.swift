@@ -110,6 +110,14 @@ package struct ClusterView {
     /// The fewest processes to which the cluster may shrink.
     var minProcessCount: Int { isDisposable ? 1 : topology.replicas }
 
+    /// The bytes that the members have received for the current plan. One that is out of space
+    /// does not count, because it receives the same pages again and again.
+    package var storedBytesOfPlan: Int {
+        guard let plan = topology.plan else { return 0 }
+        return reports.values.filter { $0.epoch >= plan.epoch && !$0.flags.contains(.isOutOfSpace) }
+            .reduce(0) { $0 + $1.receivedBytes }
+    }
+
     /// Returns the average of a reported size for one replica of a partition.
     func perPartition(_ size: (RebalanceReport) -> Int) -> Int {
         var bytes = 0

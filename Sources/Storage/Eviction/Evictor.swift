@@ -18,10 +18,15 @@ final class Evictor {
     var notices = EvictionNotices()
     /// The time after which the evictions of `volatile-s3fifo` are dated.
     var time = GrepvineTime(milliseconds: 0)
+    /// The bytes of read values that the scan may pass without lowering their frequency; nil unless
+    /// partitions are moving to the store. Each evicted byte adds `sparedPerEvictedByte`.
+    var sparableBytes: Int?
 
     /// The size in bytes up to which the value of an atomic command may be a lock or a counter.
     /// Larger ones are usually ordinary values, which some libraries write with `NX`.
     private static let maxLockSize = 128
+    /// Bounds the work of a scan that lowers no frequency.
+    private static let sparedPerEvictedByte = 4
     /// The number of records that one call marks as read, in about half a millisecond.
     private static let marksPerSlice = 64 << 10
     /// The recent writes above which LZ4 HC would need over 2 % of a core.
@@ -202,7 +207,13 @@ final class Evictor {
         }
         guard policyMayTake(record, in: store) else { return false }
         if slot.frequency == 0 || record.isExpired(at: store.now) {
+            let earned = Self.sparedPerEvictedByte * record.footprint
+            sparableBytes = sparableBytes.map { min($0, store.capacity - earned) + earned }
             evictAndNotify(record, slot, hash, in: &store)
+            return true
+        }
+        if let sparable = sparableBytes, sparable >= record.footprint {
+            sparableBytes = sparable - record.footprint
             return true
         }
         // An urgent scan can reach the record again before any read, so it lowers less.

@@ -55,6 +55,24 @@ extension RecordStore {
     @discardableResult
     package mutating func continueMarking() -> Bool { evictor.continueMarking(in: self) }
 
+    /// The count of recent reads of a record's key, up to three.
+    package func frequency(of record: RecordView) -> UInt8 {
+        UInt8(slot(of: record.key, hash(of: record))?.frequency ?? 0)
+    }
+
+    /// Takes over the count of reads that another owner has for a record's key.
+    package mutating func raiseFrequency(of record: RecordView, to frequency: UInt8) {
+        guard let slot = slot(of: record.key, hash(of: record)) else { return }
+        slot.frequency = max(slot.frequency, min(Int(frequency), 3))
+    }
+
+    /// Whether partitions are moving to this store. Its scan then runs far ahead of the clients'
+    /// reads, so it keeps the frequencies for as long as it finds unread values.
+    package var isReceivingPartitions: Bool {
+        get { evictor.sparableBytes != nil }
+        set { evictor.sparableBytes = newValue ? evictor.sparableBytes ?? capacity : nil }
+    }
+
     /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
     /// chunked collection.
     package mutating func evictCollection(_ collection: GrepvineKey) {

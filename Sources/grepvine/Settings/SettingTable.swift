@@ -61,7 +61,8 @@ extension Setting {
             .keyword(["off"], or: .duration(.milliseconds(1)...(.seconds(86_400)))),
             to: \.shutdown, .cluster, for: serveCommands,
             "Time limit for handing over the node's partitions after SIGTERM. With off, the node "
-                + "stops at once and remains a member. Default: 25s, or off with --data."),
+                + "stops at once and remains a member. Default: off with --data; otherwise the "
+                + "node gives up only after 25s without progress."),
         Setting(
             key: "replace", .text("MEMBER"), to: \.node.replaces, .cluster, for: serveCommands,
             "Dead member that this node replaces, as `grepvine members` names it. Needed only if "

@@ -108,6 +108,7 @@ extension LocalReplica {
                         min(limit, store.keys(in: partition) * record.size) + record.size)
                 }
                 records.append(contentsOf: record.encoded)
+                if context.evicts { reply.frequencies.append(store.frequency(of: record)) }
             } else {
                 corrupt.append(GrepvineKey(Array(record.key)))
             }

@@ -72,7 +72,7 @@ struct EvictionList: WireValue {
 struct RecoveryPullReplyMessage: RecordPageMessage, WireStruct {
     static let layout = WireLayout(
         Self.init, \.status, \.next, \.isRecovering, \.horizon, \.evictions, \.isServingClients,
-        \.withholdsRoots, \.skippedKeys, \.resetLimit, \.condition)
+        \.withholdsRoots, \.skippedKeys, \.resetLimit, \.condition, \.frequencies)
 
     /// What the sender has found.
     enum Status: UInt8, WireValue {
@@ -104,4 +104,6 @@ struct RecoveryPullReplyMessage: RecordPageMessage, WireStruct {
     /// The sender's `ReplicaRecovery.limitOfLostWrites`.
     var resetLimit: HybridTimestamp?
     var condition = LogCondition.complete
+    /// The count of recent reads of each record in the page, if the cluster evicts (rule E2).
+    var frequencies: [UInt8] = []
 }

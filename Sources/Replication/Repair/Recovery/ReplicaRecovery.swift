@@ -434,6 +434,7 @@ extension ReplicaRecovery {
         guard
             let merged = replica.mergeCopies(
                 records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,
+                frequencies: message.frequencies,
                 admission: mayUseReserve ? .repair : .ordinary,
                 accepts: { $0 == partition }, context)
         else {
@@ -700,8 +701,7 @@ extension ReplicaRecovery {
     /// The number of partitions to pull at once. A small partition takes a few round trips whatever
     /// the bandwidth, and a member that is stopping has little time for all of them.
     private static func concurrency(_ context: NodeContext) -> Int {
-        let isUrgent = context.peers.all.contains { $0.isStopping && $0.isConnected }
-        return context.configuration.rebalance.concurrency * (isUrgent ? 8 : 1)
+        context.configuration.rebalance.concurrency * (context.hasStoppingPeer ? 8 : 1)
     }
 
     /// The number of partitions to copy at once. Clients' requests wait until all pages that have
