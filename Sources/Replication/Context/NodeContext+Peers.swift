@@ -29,6 +29,7 @@ extension NodeContext {
     /// Whether a client that routed a request in `epoch` may coordinate it.
     func admitsClient(epoch: UInt64, for partition: Partition) -> Bool {
         admits(epoch: epoch, for: partition) && routes.ownerCount(of: partition) == minOwnerCount
+            && splitBrainProblem == nil
     }
 
     package func isReachable(_ node: NodeID) -> Bool { node == id || peers.isReachable(node) }
