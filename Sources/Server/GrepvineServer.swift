@@ -1027,7 +1027,7 @@ extension GrepvineServer {
                     + " member; if that is wrong, stop it and use another directory")
         }
         guard !configuration.node.seeds.isEmpty else { return }
-        if configuration.isNamedByHost, !isPersistedMember {
+        if configuration.node.isNamedByHost, !isPersistedMember {
             logEvent(
                 .warning, "name-from-host", ["name": .text(configuration.node.name)],
                 hint: "the cluster identifies this node by its name; set --name so that the name"

@@ -70,8 +70,6 @@ public struct GrepvineServerConfiguration: Sendable {
     public var grepThreads: Int?
     /// The value of `--join-id`. A node that has left does not join again under the same value.
     package var joinID: String?
-    /// Whether the node's name was derived from the host name because none was configured.
-    package var isNamedByHost = false
     /// Whether errors name the flags of `grepvine serve` instead of these properties.
     package var isFromFlags = false
     /// Whether the node's own address is among its seeds, once its port is known.

@@ -35,7 +35,7 @@ extension GrepvineServerConfiguration {
             // suffix.
             let port = port == 0 ? NodeID.random().short : "\(port)"
             complete.node.name = HostName.withPort(port, of: HostName.current)
-            complete.isNamedByHost = self.port != 0
+            complete.node.isNamedByHost = self.port != 0
         }
         if node.host.isEmpty { complete.node.host = HostName.current }
         if advertisedHost == nil { complete.advertiseLoopbackIfAlone() }

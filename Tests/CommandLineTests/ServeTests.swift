@@ -147,7 +147,7 @@ struct ServeTests {
         #expect(fromCLI.advertisedHost == fromCLI.listenHost)
         fromCLI.advertisedHost = nil
         // An embedded node is also named after its host, but only when it starts.
-        fromCLI.isNamedByHost = false
+        fromCLI.node.isNamedByHost = false
         fromCLI.isFromFlags = false
         // Only the executable knows the commit that it was built from.
         fromCLI.node.commit = GrepvineServerConfiguration().node.commit

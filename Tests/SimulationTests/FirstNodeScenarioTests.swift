@@ -46,6 +46,21 @@ struct FirstNodeScenarioTests {
         #expect(simulator.violations == [])
     }
 
+    @Test("no node joins it if its name comes from its host, and the reason has the remedy (P5)")
+    func unnamed() {
+        let simulator = Simulator(.deployments(seed: 1, machines: 2), options: SimulationOptions())
+        let deployment = Deployment(
+            label: "first", kind: .cache, seeds: .firstNode, founders: simulator.machines)
+        deployment.configure(namePrefix: "n")
+        for machine in simulator.machines { machine.configuration.expectedNodes = nil }
+        simulator.machines[0].configuration.seeds = []
+        simulator.machines[0].configuration.isNamedByHost = true
+        for machine in simulator.machines { simulator.start(machine.index) }
+        simulator.run(until: simulator.now + 10 * Simulator.second)
+        #expect(simulator.node(0)?.topology?.members.count == 1)
+        #expect(simulator.node(1)?.notReadyReason?.contains("same --seeds and --expect") == true)
+    }
+
     @Test("members that have restarted since they last saw it recognise it too (P5)")
     func forgotten() {
         let simulator = cluster(.storeOnDisk, seeds: .firstNode)

@@ -444,7 +444,7 @@ tests:
             exp_annotations:
               summary: a has found corrupt records.
               runbook_url: docs/reference/alerts.md#grepvinecorruptrecords
-              description: "A node has found records with a wrong checksum in the last hour. It discards them, and\nthe other replicas restore them. With one replica, they are lost.\n\nThe log event `records-corrupt` names the file. Verify the data directory with\n`grepvine inspect`, look for disk and memory errors in `journalctl -k`, and run\n`grepvine await-sync`. If corruption recurs, replace the member with other hardware, as\nin docs/operations/scaling.md."
+              description: "A node has found records with a wrong checksum in the last hour. It discards them, and\nthe other replicas restore them. A node that is their only owner exits with code 2.\n\nThe log event `records-corrupt` names the file. Verify the data directory with\n`grepvine inspect`, look for disk and memory errors in `journalctl -k`, and run\n`grepvine await-sync`. If corruption recurs, replace the member with other hardware, as\nin docs/operations/scaling.md."
 
   - interval: 1m
     input_series:

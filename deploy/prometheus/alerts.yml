@@ -436,7 +436,7 @@ groups:
           runbook_url: docs/reference/alerts.md#grepvinecorruptrecords
           description: |-
             A node has found records with a wrong checksum in the last hour. It discards them, and
-            the other replicas restore them. With one replica, they are lost.
+            the other replicas restore them. A node that is their only owner exits with code 2.
 
             The log event `records-corrupt` names the file. Verify the data directory with
             `grepvine inspect`, look for disk and memory errors in `journalctl -k`, and run

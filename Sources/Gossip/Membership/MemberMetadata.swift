@@ -29,6 +29,8 @@ package struct MemberMetadata: Hashable, Sendable {
     /// Whether the node has no data directory, and whether its policy may evict any key.
     package var isDiskless = false
     package var evictsAnyKey = false
+    /// Whether the node's name comes from its host, so that it may return under another.
+    package var isNamedByHost = false
     /// The number of partitions that are still recovering and do not count towards read quorums
     /// (rule R5).
     package var recovering: UInt16 = 0
@@ -55,7 +57,7 @@ package struct MemberMetadata: Hashable, Sendable {
         writer.write(
             fields: respPort, httpPort, weight, recovering, minProtocolVersion, maxProtocolVersion,
             topologyEpoch, topologyDigest, viewDigest, seedDigest, clusterID)
-        let flags = [isDiskless, evictsAnyKey, rival != nil, hasForeignSeed]
+        let flags = [isDiskless, evictsAnyKey, rival != nil, hasForeignSeed, isNamedByHost]
         writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let rival { writer.write(fields: rival.id, rival.size, rival.isDisposable) }
         writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
@@ -72,7 +74,7 @@ package struct MemberMetadata: Hashable, Sendable {
             let minimum = reader.readUInt16(), let maximum = reader.readUInt16(),
             let epoch = reader.readUInt64(), let digest = reader.readUInt64(),
             let view = reader.readUInt64(), let seeds = reader.readUInt64(),
-            let cluster = reader.readNodeID(), let flags = reader.readUInt8(), flags <= 15
+            let cluster = reader.readNodeID(), let flags = reader.readUInt8(), flags <= 31
         else { return nil }
         if flags & 4 != 0 {
             guard let id = reader.readNodeID(), let size = reader.readUInt16(),
@@ -101,6 +103,7 @@ package struct MemberMetadata: Hashable, Sendable {
         self.host = host
         seedDigest = seeds
         hasForeignSeed = flags & 8 != 0
+        isNamedByHost = flags & 16 != 0
         self.extra = Array(extra)
     }
 }

@@ -67,6 +67,8 @@ public struct NodeConfiguration: Sendable {
     package var commit = "unknown"
     /// The name of the process, if it runs several nodes; see `Member.process`.
     package var process = ""
+    /// Whether `name` was derived from the host name because none was configured.
+    package var isNamedByHost = false
     /// The node's share of the partitions, relative to the weights of the other nodes. Default:
     /// 100.
     public var weight: UInt16 = 100

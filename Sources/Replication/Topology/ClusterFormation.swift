@@ -100,7 +100,19 @@ package struct ClusterFormation {
     /// Whether this node has found a cluster and asks to be admitted as a new member.
     package func wantsToJoin(_ context: NodeContext) -> Bool {
         foreignTopology != nil && context.topology == nil && context.configuration.replaces == nil
-            && replacementTarget(context) == nil
+            && replacementTarget(context) == nil && unnamedFirstNode(context) == nil
+    }
+
+    /// The only process of the cluster that was found, if it has neither seeds, a data directory nor a
+    /// name of its own. After a restart it could not be told from a stranger at its address, and would
+    /// serve as a second cluster, so no node joins it (rule P5).
+    private func unnamedFirstNode(_ context: NodeContext) -> Member? {
+        guard let members = foreignTopology?.members else { return nil }
+        let isUnnamed = members.allSatisfy {
+            guard let metadata = context.gossip.member($0.id)?.metadata else { return false }
+            return metadata.isDiskless && metadata.seedDigest == 0 && metadata.isNamedByHost
+        }
+        return isUnnamed ? members.first : nil
     }
 
     /// What a node without a topology waits for, if it becomes a member without an operator's help.
@@ -468,6 +480,7 @@ extension ClusterFormation {
         metadata.seedDigest = Self.digest(of: context.configuration.configuredSeeds)
         metadata.isDiskless = !replica.isPersistent
         metadata.evictsAnyKey = context.limits.eviction == .s3fifo
+        metadata.isNamedByHost = context.configuration.isNamedByHost
         metadata.recovering = UInt16(
             max(replica.recoveringCount, replica.partitions.isSuspended ? 1 : 0))
         guard metadata != context.gossip.metadata else { return }
@@ -597,6 +610,11 @@ extension ClusterFormation {
                 "node \(configuration.name) at \(configuration.address) is waiting to"
                 + " replace member \(member), which is still alive; stop that member, or"
                 + " give this node a different name"
+        }
+        if let first = unnamedFirstNode(context) {
+            return
+                "not joining \(first.name), which has no --seeds, --data or --name, and could return as a"
+                + " second cluster; restart all nodes with the same --seeds and --expect"
         }
         let down = cluster.members.filter { context.gossip.member($0.id)?.liveness != .alive }
             .map { context.gossip.member($0.id)?.name ?? $0.name }

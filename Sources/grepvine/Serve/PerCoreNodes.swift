@@ -43,7 +43,7 @@ enum PerCoreNodes {
         of core: Int, in base: GrepvineServerConfiguration, count: Int
     ) -> GrepvineServerConfiguration {
         let name =
-            base.isNamedByHost
+            base.node.isNamedByHost
             ? HostName.withPort("\(base.port + UInt16(core))", of: HostName.current)
             : HostName.withPort("\(core + 1)", of: base.node.name)
         var perCore = base.sibling(core, named: name, origin: "cores")

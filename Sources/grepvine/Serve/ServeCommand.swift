@@ -54,7 +54,7 @@ extension GrepvineServerConfiguration {
     /// Builds and validates the configuration of `serve` from its settings.
     init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
-        isNamedByHost = values.origin(of: .nodeName) == .defaultValue
+        node.isNamedByHost = values.origin(of: .nodeName) == .defaultValue
         if values.origin(of: .advertise) ?? .defaultValue == .defaultValue {
             advertiseLoopbackIfAlone()
         }
