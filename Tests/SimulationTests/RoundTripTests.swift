@@ -64,7 +64,7 @@ struct RoundTripTests {
 
     /// The numbers of the manual's rows: round trips and kilobytes on three nodes, then on six.
     private static func documented() throws -> [String: [Double]] {
-        let page = URL(filePath: #filePath).appending(path: "../../../docs/reference/networks.md")
+        let page = URL(filePath: #filePath).appending(path: "../../../docs/operations/zones.md")
         var table: [String: [Double]] = [:]
         for line in try String(contentsOf: page.standardized, encoding: .utf8).split(
             separator: "\n")
