@@ -159,7 +159,7 @@ def test_a_node_that_stops_ends_its_streams_which_resume_at_another(new_cluster,
     assert "after" in keys(read) and "gap" not in [record["type"] for record in read]
 
 
-# The recipe of docs/guides/ingest.md.
+# The recipe of docs/guides/import.md.
 SYSLOG_NG = """@version: 3.38
 options {{ use-uniqid(yes); }};
 source app {{ file("{directory}/app.log" flags(no-parse) follow-freq(0.1) log-iw-size(5000)); }};

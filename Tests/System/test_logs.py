@@ -1,4 +1,4 @@
-"""Runs the commands of docs/guides/logs.md, and compares the outputs that it shows."""
+"""Runs the commands of docs/guides/grep.md, and compares the outputs that it shows."""
 
 import re
 import textwrap
@@ -14,7 +14,7 @@ def without_times(text):
 
 
 def test_the_commands_of_the_guide_print_what_it_shows(new_cluster, monkeypatch):
-    guide = (ROOT / "docs/guides/logs.md").read_text()
+    guide = (ROOT / "docs/guides/grep.md").read_text()
     steps = STEP.findall(guide)
     assert len(steps) == guide.count("  $ ") > 0
     [node] = new_cluster().start(1)

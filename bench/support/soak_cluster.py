@@ -17,7 +17,7 @@ from .zones import ADDRESSES, CLIENT_ADDRESS, SEED_NAME, ZonedCluster
 SERVICE_NAME = "cache.test"
 # Seconds after which a client gives up on a machine that has gone silent.
 TIMEOUT = 10
-# A grep without hits sends nothing until it ends, and may take ten minutes (docs/guides/grep.md).
+# A grep without hits sends nothing until it ends, and may take ten minutes (docs/reference/grep.md).
 GREP_TIMEOUT = 600
 
 
