@@ -244,7 +244,11 @@ let package = Package(
             name: "TestSupport", dependencies: ["GrepvineDistCore", "GrepvineTransport"],
             swiftSettings: common),
         tests("Repository", []),
-        tests("Reference", nodeModules + ["NodeTestSupport", "GrepvineCLI", "GrepvineTools"]),
+        tests(
+            "Reference",
+            nodeModules + [
+                "NodeTestSupport", "Grepvine", "GrepvineCLI", "GrepvineScripting", "GrepvineTools",
+            ]),
         tests(
             "CommandLine",
             nodeModules + ["GrepvineCLI", "GrepvineTools", "GrepvineServer", "Grepvine"]),
