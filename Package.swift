@@ -19,8 +19,8 @@ let common: [SwiftSetting] =
 let safe: [SwiftSetting] = common + [.strictMemorySafety()]
 
 /// Lets the compiler inline small functions across modules and files. It does so for `package`
-/// functions only when testing is enabled. docs/internals/build-and-tests.md has the measured gain
-/// of each unsafe flag.
+/// functions only when testing is enabled. docs/internals/releasing.md has the reason for each
+/// unsafe flag.
 let inlining: [SwiftSetting] = {
     var flags = ["-enable-testing"]
     // Another version of the compiler may not have these.
@@ -150,7 +150,7 @@ let package = Package(
             "Server", nodeModules + ["Grepvine", "CPOSIX", "CLinux", "COpenSSL"],
             with: uncheckedAccess),
         library("Testing", nodeModules + ["Grepvine", "GrepvineServer"]),
-        // The commit that `grepvine version` prints (docs/internals/build-and-tests.md).
+        // The commit that `grepvine version` prints (docs/internals/releasing.md).
         .target(
             name: "GrepvineCommit", path: "Sources/Commit",
             swiftSettings: common + [.unsafeFlags(["-disable-cmo"])], plugins: ["RecordCommit"]),
@@ -256,8 +256,8 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
-// `make fuzz` builds a libFuzzer executable in place of the tests
-// (docs/internals/build-and-tests.md).
+// `make fuzz` builds a libFuzzer executable in place of the tests, because libFuzzer needs
+// instrumented modules (docs/internals/testing.md).
 if Context.environment["GREPVINE_FUZZER"] != nil {
     let modules = nodeModules + ["GrepvineScripting"]
     package.targets.removeAll(where: \.isTest)

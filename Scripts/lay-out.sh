@@ -2,7 +2,7 @@
 # Reorders the code of binaries with BOLT, by the profile of Scripts/training-workload.py.
 #   Scripts/lay-out.sh OBJECTS BINARY…    OBJECTS is the list of Grepvine's object files
 # The binaries must be linked from those objects with --emit-relocs, and are replaced. The exit
-# code is 3 if BOLT is not installed. docs/internals/build-and-tests.md gives the reasons.
+# code is 3 if BOLT is not installed. docs/internals/releasing.md gives the reasons.
 set -euo pipefail
 shopt -s inherit_errexit
 [ $# -ge 2 ] || { sed -n '2,3s/^# \{0,1\}//p' "$0" >&2; exit 2; }

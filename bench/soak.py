@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs a cluster in three zones, 2 ms apart, with TLS and tokens, under real clients and faults.
 
-cache   For an hour, three nodes are always full, compress, and keep one copy of most values.
+cache   For an hour, three nodes are always full, and compress their values.
         Django's cache and the Swift client each replay a real access trace, and check each value.
         Greps by field and erasures run throughout. Every three minutes, the cluster is redeployed
         with new names and addresses, and twice with another memory limit, or it grows, shrinks or
@@ -12,6 +12,17 @@ store   For 16 minutes, BullMQ runs on three or four nodes with data directories
 
 In both parts, workers change, expire, delete and search keys of all types at QUORUM, and compare
 every result with a model. A change feed and a followed grep resume across the faults.
+The test passes if:
+
+- No read or grep at QUORUM returns a stale or erased value. A failed write may appear at any time.
+- Each acknowledged job has run two minutes after the last was added.
+- A planned change fails no request of the Swift client or of Django, and leaves no grep incomplete.
+  Only the three minutes after the loss of a machine may have errors.
+- A planned change costs at most five points of hit ratio in its worst ten seconds. The changes of
+  an LRU cache with the same requests are subtracted, and so are misses of keys being written.
+- The cache is at least 85 % full after each round, except those that add memory.
+- The peaks of memory and disk in the last third exceed the earlier ones by at most 10 %.
+
 Requires unshare, ip and /dev/net/tun, but no root.
 """
 

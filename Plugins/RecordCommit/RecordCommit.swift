@@ -1,7 +1,7 @@
 import Foundation
 import PackagePlugin
 
-/// Build plugin that runs `record-commit.sh` in every build (docs/internals/build-and-tests.md).
+/// Build plugin that runs `record-commit.sh` in every build (docs/internals/releasing.md).
 @main
 struct RecordCommit: BuildToolPlugin {
     func createBuildCommands(context: PluginContext, target: any Target) throws -> [Command] {

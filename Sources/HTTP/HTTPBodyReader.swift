@@ -3,6 +3,9 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// Reads the body of one request: removes the framing, decompresses, and enforces the size limit.
+///
+/// After an early response, the rest of an upload is discarded so that the client can read the
+/// response, for up to four times the client timeout, or ten seconds before authentication.
 struct HTTPBodyReader {
     enum Step {
         /// Decoded bytes, possibly none. They are valid until `advance`.

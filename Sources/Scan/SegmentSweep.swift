@@ -3,6 +3,9 @@ import GrepvineStorage
 
 /// A pass of the prefilter over all strings of a segment in log order. It ignores keys, partitions
 /// and versions, which lets it run at the speed of memory (docs/design/grep.md).
+///
+/// Searching the raw bytes instead would stop in the headers and keys for `\w` or hexadecimal
+/// digits.
 struct SegmentSweep {
     private let base: UnsafeRawPointer
     private let screen: ValueScreen

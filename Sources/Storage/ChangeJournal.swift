@@ -5,6 +5,10 @@ package import GrepvineDistCore
 /// Entries are numbered from 0 by their offset. They are stored in blocks, each with fixed-size
 /// slots at its start and the keys at its end. At the memory limit the oldest block is reused, so
 /// an append allocates only while the journal grows.
+///
+/// A value that has already expired when it is stored gets an entry for the write and one for the
+/// expiry. With the write alone, a reader that has the value would pass that entry, and drop the
+/// expiries in the other journals as copies.
 package final class ChangeJournal {
     package enum Kind: UInt8, Sendable {
         /// A write of a value, which may have expired since.

@@ -161,6 +161,8 @@ private actor Caller {
 /// Hops are mostly lost in optimised code, against which `make thorough-test` runs these tests.
 @Suite("Public calls return to the caller's actor", .timeLimit(.minutes(5)))
 struct CallerIsolationTests {
+    /// Counter-example: An actor awaits `server.metrics()`, and the node's thread resumes the
+    /// continuation. The actor's code then runs on the global executor, beside its other methods.
     @Test("the calls of an embedded node")
     func node() async throws {
         var configuration = GrepvineServerConfiguration()

@@ -145,6 +145,9 @@ struct LeaseTests {
         }
     }
 
+    /// Counter-example: A node hangs with a request to acquire. The client gets the lease from
+    /// another owner, does its work and releases it. The node resumes, and takes the lease for a
+    /// holder that has gone. The release that follows on the same connection ends it at once.
     @Test("a hung node that has a request to acquire a lease also gets its release")
     func releaseAtHungNode() async throws {
         let cluster = try FakeCluster(3, replicas: 3)
@@ -229,6 +232,8 @@ struct LeaseTests {
         }
     }
 
+    /// Counter-example: A job sends its mail, and then finds its lease gone. If the error said that
+    /// nothing was changed, the caller would send the mail again.
     @Test("a holder whose release finds the lease gone gets an error instead of its result")
     func lostLease() async throws {
         let react: @Sendable (Step) -> FakeNode.Reaction = {

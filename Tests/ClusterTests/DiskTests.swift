@@ -77,6 +77,9 @@ extension ClusterTests {
             }
         }
 
+        /// Counter-example: A and B acknowledge a `SET` before they write it, and C misses it. Both
+        /// processes are killed. Their machines have not rebooted, so both take their logs for
+        /// complete, and the write is lost.
         @Test(
             "acknowledged writes survive when all nodes are killed at once under load",
             arguments: ["always", "batch"])
@@ -117,6 +120,9 @@ extension ClusterTests {
             }
         }
 
+        /// Counter-example: B stops cleanly, and A and C store 3,000 new keys. B restarts with a
+        /// complete log, so it votes at once. If it also answered a grep for its partitions, the
+        /// result would lack those keys and still count as complete.
         @Test("a node that rejoins with stale data hides no keys from grep or DBSIZE (G2)")
         func rejoinWithStaleData() async throws {
             try await Self.run("batch", arguments: ["--hints-memory", "0"]) { cluster in

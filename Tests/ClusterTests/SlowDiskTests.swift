@@ -34,6 +34,9 @@ extension ClusterTests {
             return built
         }
 
+        /// Counter-example: A overwrites a durable value, and the sync fails. A second sync
+        /// succeeds without writing anything. A checkpoint then lists the old value as dead, and
+        /// after a reboot A has neither value.
         @Test(
             "a value that was durable survives the failed fsync of its successor",
             arguments: ["always", "batch"])

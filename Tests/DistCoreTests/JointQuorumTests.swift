@@ -30,6 +30,9 @@ struct JointQuorumTests {
             kind: kind)
     }
 
+    /// Counter-example: With two replicas, D replaces A. A majority of ABD is only two, so A and D
+    /// acknowledge a write. Afterwards it is on one of the owners B and D, and a read during the
+    /// next move can miss it.
     @Test(
         "a joint quorum intersects every majority before and after the move (M2)",
         arguments: 1...7, ["replace", "add", "drop"])
@@ -64,6 +67,9 @@ struct JointQuorumTests {
         return write
     }
 
+    /// Counter-example: B and C accept an `INCR`, but the epoch changes before their replies
+    /// arrive. A `SET` reaches A and D. Two holders are too few for a joint quorum, and too many to
+    /// have lost in the earlier epoch.
     @Test("a write that two old owners hold is chosen once the others have moved past it (M8)")
     func chosenBeforeJointPhase() {
         var write = Self.writeFromBeforeJointPhase()
@@ -192,6 +198,9 @@ struct JointQuorumTests {
         #expect(failure.isDefinite == !isRerouted)
     }
 
+    /// Counter-example: A and B hold a `SET`, but the reply of A is lost. D replaces A, and a later
+    /// write reaches C and D. Both say that they never held the `SET`. If that made it lost, it
+    /// would be repeated and take effect twice.
     @Test(
         "a write has not lost if a former owner may have completed its quorum (W2)",
         arguments: [(first: 0, hasLost: true), (1, false)])

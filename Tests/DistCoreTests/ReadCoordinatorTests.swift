@@ -83,6 +83,10 @@ struct ReadCoordinatorTests {
         read.repairCompleted(version(clock), on: node(owner), .held)
     }
 
+    /// Counter-example: Only A has version 6 of a `SET`, and a read finds it there. B and C store
+    /// version 9 before the repair or the `SET` arrives, so the `SET` has lost and is repeated as
+    /// version 10. If the read had returned version 6, clients could see that value both before and
+    /// after version 9.
     @Test("a repair superseded on an owner that never held the version is not an ack (W2)")
     func supersededRepair() {
         var read = Self.read(.quorum)

@@ -379,6 +379,9 @@ struct WriteCoordinatorTests {
         #expect(write.missing == [])
     }
 
+    /// Counter-example: A is slow, so the coordinator sends it a `SET` a second time. All three
+    /// owners reject the first copy because they are overloaded. If the client were told that
+    /// nothing was written, A could still store the second copy, and a read would return the value.
     @Test(
         "a rejection is definite unless the message was retransmitted (W4)",
         arguments: [WriteCoordinator.Reply.overloaded, .refused(.clockSkew), .notOwner(epoch: 2)])

@@ -144,6 +144,9 @@ struct FailureTests {
         #expect(network.events[1]?.contains { $0.kind == .died } == false)
     }
 
+    /// Counter-example: C can no longer accept connections, but still receives datagrams. A cannot
+    /// connect, and probes it. If C's reply counted, C would stay alive for ever without serving a
+    /// request.
     @Test("a node refutes suspicions only while its data plane is healthy (S4)")
     func unhealthyDataPlane() {
         var network = TestNetwork(seed: 11)

@@ -42,6 +42,9 @@ struct MergeTests {
         MemberRecord(update, now: .start, retry: RetrySchedule(next: .start, delay: .zero))
     }
 
+    /// Counter-example: A suspects C, and C refutes that. B gets the refutation first, and the
+    /// suspicion afterwards. If the last update to arrive won, B would suspect C again, and could
+    /// declare it dead.
     @Test("updates merge to the same state in every order of arrival", arguments: 0..<200)
     func everyOrder(_ seed: UInt64) {
         var generator = SeededGenerator(seed: seed)

@@ -5,6 +5,9 @@ import Testing
 
 @Suite("Network partitions", .long)
 struct PartitionTests {
+    /// Counter-example: A and B are cut off from C and D, and each side declares the other dead.
+    /// The network heals. If nodes probed only live members, nothing but a seed on the other side
+    /// could bring the halves together again.
     @Test("halves partitioned for a minute converge within 30 s of healing (S3)", arguments: 0..<24)
     func halves(_ seed: Int) {
         let count = 3 + seed % 8

@@ -82,6 +82,9 @@ struct RestartTests {
         #expect(network.run(until: .seconds(32)) { $0.agree([0, 1, 2]) } != nil)
     }
 
+    /// Counter-example: C restarts without a disk, and takes its boot epoch from a clock that was
+    /// set back. A and B remember a higher one, and have declared that boot dead. Every update from
+    /// C loses against that verdict, so C would stay dead.
     @Test("a node whose boot epoch is lower than its peers remember is notified and recovers")
     func behind() {
         var network = TestNetwork(seed: 3)
@@ -247,6 +250,9 @@ struct RestartTests {
         }
     }
 
+    /// Counter-example: B has just joined, and the first thing that it hears of C is that C is
+    /// dead. B ignores that. A delayed update from before the crash then makes B add C as a live
+    /// member.
     @Test("an update that an unknown member is dead is stored, and the member refutes it (S2)")
     func unknownDead() {
         var network = TestNetwork(seed: 5)

@@ -107,6 +107,12 @@ struct StrangerTests {
         #expect(network.nodes[0]?.strangers.map(\.seed) == [TestNetwork.address(9)])
     }
 
+    /// A member that has just started cannot judge yet. For one probe interval it accepts no new
+    /// address for a member that it has not heard from. Until it has the topology, it learns of
+    /// other nodes without one only from members. Counter-example: C restarts, and hears from a
+    /// second A before the real one. It gossips the higher boot epoch, and everyone follows. The
+    /// real A must raise its epoch and recover, beside C. With two of three owners recovering, a
+    /// cache starts empty.
     @Test("a member that has just restarted does not follow the duplicate of another (S1)")
     func duplicateBesideRestart() {
         var network = TestNetwork(seed: 4)

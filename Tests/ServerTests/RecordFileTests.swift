@@ -6,7 +6,7 @@ import Testing
 
 @testable import GrepvineServer
 
-@Suite("Record files match docs/reference/file-formats.md")
+@Suite("Record files match docs/internals/file-formats.md")
 struct RecordFileTests {
     private static func withDirectory(_ body: (String) throws -> Void) throws {
         let url = FileManager.default.temporaryDirectory

@@ -99,6 +99,9 @@ struct WriteAheadLogTests {
         case listRemoved, listEmptied, diskFailed
     }
 
+    /// Counter-example: A starts a new file after its last checkpoint, and is killed. That file is
+    /// then lost, and all others are valid. Without the list of newer files, A would take its log
+    /// for complete, and vote without the writes in that file.
     @Test("a killed node's log is intact only if no file was lost", arguments: Fault.allCases)
     func lostFile(_ fault: Fault) throws {
         try Self.withDirectory { directory in

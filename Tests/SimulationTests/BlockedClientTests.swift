@@ -149,6 +149,9 @@ struct BlockedClientTests {
         #expect(clients[4].awaitReplies().first?.hasPrefix("-") == true)
     }
 
+    /// Counter-example: An attempt finds the list empty. A push arrives before the registration
+    /// does. If the owner waited for the next change, and did not compare versions, the client
+    /// would stay blocked beside an element.
     @Test("a push in the round of an empty attempt wakes its client")
     func sameRound() throws {
         let cluster = DistantCluster("abc")

@@ -44,6 +44,10 @@ struct DisposableScenarioTests {
         #expect(simulator.checker.violations == [])
     }
 
+    /// A removed node ignores the earlier epochs that still list it, unless all members of the
+    /// later one are alive and have forgotten it. Counter-example: A and B remove X and Y, and only
+    /// X learns of it. A and B restart, and take the old epoch from Y. They wait to recover from X,
+    /// which waits to be admitted.
     @Test("a node that knows of its removal returns if all others have forgotten it (M7)")
     func forgottenRemoval() {
         let simulator = cache(5)
@@ -299,6 +303,9 @@ struct DisposableScenarioTests {
         #expect(simulator.now > start && holders == 0 && simulator.violations == [])
     }
 
+    /// Counter-example: D replaces Y in the council, and A and Y miss the decision. With X they are
+    /// a majority of the old council, but B, C and D can remove X. If the voters granted nothing
+    /// instead, a slow decision would end all leases.
     @Test("during an undecided change of the council, a lease needs grants of both councils (M7)")
     func undecidedCouncil() throws {
         let simulator = cache(7)
@@ -381,6 +388,8 @@ struct DisposableScenarioTests {
         #expect(problem?.hasSuffix("evicts keys that they have room for") == true)
     }
 
+    /// Counter-example: A and B acknowledge a new value while C is cut off, and both restart empty.
+    /// They recover the old value from C.
     @Test("owners that restart together do not recover an overwritten value (M7)")
     func restartedQuorum() {
         let simulator = cache(3) { $1.rebalance.autoRemoveAfter = .never }

@@ -16,6 +16,9 @@ struct RepairScenarioTests {
         try KeyScenario(.scripted(nodes: 4, hintMemory: 0), configure: configure)
     }
 
+    /// Counter-example: A `SET` reaches only C, and times out. A `DEL` finds no value on A and B.
+    /// If it left nothing there, repair would later copy the value from C, and the deleted key
+    /// would appear.
     @Test("a timed-out write does not reappear after a delete that found no value")
     func deleteOfNothing() throws {
         let scenario = try Self.scenario()
@@ -45,6 +48,9 @@ struct RepairScenarioTests {
         #expect(scenario.simulator.quiescenceBlocker() == nil)
     }
 
+    /// Counter-example: D coordinates a `SET` that C misses, and has no memory left for the hint. A
+    /// and B have long agreed with C, and have backed off. Unless D tells them, C can lack the
+    /// write for ten minutes after it returns.
     @Test("a non-owner coordinator notifies the owners when one of them missed a write (H1)")
     func nonOwnerCoordinator() throws {
         let scenario = try Self.scenario()
@@ -137,6 +143,9 @@ struct RepairScenarioTests {
         #expect(scenario.simulator.checker.violations == [])
     }
 
+    /// Counter-example: A and B acknowledge a `SET` that C misses. A finds its record corrupt and
+    /// drops it, while B is unreachable. If A went on voting, a read of A and C would report that
+    /// the key does not exist.
     @Test("an owner with a corrupt record joins no quorum until it has recovered (R5, A3)")
     func corruption() throws {
         let scenario = try Self.scenario()

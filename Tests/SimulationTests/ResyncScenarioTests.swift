@@ -80,6 +80,9 @@ struct ResyncScenarioTests {
         #expect(scenario.simulator.checker.violations == [])
     }
 
+    /// Counter-example: C has missed a `DEL`, and the purge of its tombstone. B restarts without
+    /// its data, and recovers from C. B would take the deleted value, and together they are a
+    /// quorum.
     @Test("an owner that restarts empty recovers no purged key from the stale owner (T5)")
     func recovery() throws {
         let scenario = try Self.scenario()

@@ -36,6 +36,9 @@ struct OverwritingTests {
         }
     }
 
+    /// Counter-example: A search thread of A is reading a value from a snapshot. A `SET` overwrites
+    /// that value in place. The thread sees the start of the old value and the end of the new one,
+    /// and can report a line that neither has.
     @Test("a record is not overwritten in place while a snapshot holds its segment")
     func snapshot() {
         let store = TestStore()

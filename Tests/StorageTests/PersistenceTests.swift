@@ -132,6 +132,9 @@ struct PersistenceTests {
         #expect(large == .overloaded && Self.contents(store) == before)
     }
 
+    /// Counter-example: A, a single node, has logged the first of the two keys of an `MSET` when it
+    /// is killed. No peer has the second. If the restart loaded the first, half of the command
+    /// would stay applied for ever.
     @Test(
         "a kill at any byte of the log leaves the state after a whole number of writes",
         arguments: [10, 400])

@@ -79,6 +79,7 @@ def test_status_tells_evicted_keys_from_unknown_ones(new_cluster):
 
 
 def test_a_crash_restores_no_evicted_value(new_cluster):
+    # An erasure cannot find an evicted value, so its file must not bring it back.
     [node] = new_cluster("--max-memory", "16m", "--eviction", "s3fifo", persistent=True).start(1)
     assert fill(node) is None
     lookups = [("EXISTS", f"k{n}") for n in range(COUNT)]

@@ -2,6 +2,9 @@ import GrepvineDistCore
 
 /// The failover policy of a feed's reader: when to leave its node, which nodes to avoid, and
 /// when to give up.
+///
+/// Without a proxy, the feed leaves a node that lacks partitions after 3 seconds. The time doubles
+/// with each move, up to a minute.
 struct FeedFailover {
     /// The number of attempts to open a feed that no node has served yet.
     private static let maxInitialAttempts = 3

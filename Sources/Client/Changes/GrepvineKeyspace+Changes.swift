@@ -15,6 +15,10 @@ extension GrepvineKeyspace {
     ///         print(change.kind, change.key)
     ///     }
     ///
+    /// The iterator remembers the versions of the 16,384 keys that it delivered last, or of 2 MiB
+    /// of keys if that is fewer, and does not deliver these or older ones again. To resume a
+    /// listing, it keeps hashes of up to a million keys (16 MiB).
+    ///
     /// - Parameters:
     ///   - prefix: The first bytes of the IDs. The default selects all that the user may read.
     ///   - start: The point at which the feed begins.

@@ -3,6 +3,9 @@ import GrepvineTransport
 
 /// One client's attempt to fill or refresh a key (docs/design/client.md). The lease keeps other
 /// clients from computing at the same time. The key's version decides whether a result is stored.
+///
+/// A full cluster still accepts deletes, so its callers share only a computation that began after
+/// their call.
 struct Computation<Value: Sendable>: Sendable {
     typealias Outcome = FlightTable.Outcome
 
@@ -46,6 +49,8 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     /// The bounds of the interval at which a client that waits for the lease polls.
+    ///
+    /// A waiting client notices within half a second that the key has changed.
     private static var pollIntervals: ClosedRange<Duration> {
         .milliseconds(2) ... .milliseconds(100)
     }

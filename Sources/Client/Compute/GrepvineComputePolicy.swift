@@ -9,6 +9,10 @@ public struct GrepvineComputePolicy: Hashable, Sendable {
     public var expiration: GrepvineExpiration
     /// How long the value is kept after `expiration`. During that time a call for one key returns it
     /// at once, and starts one refresh in the background.
+    ///
+    /// Any value with at most this much time left counts as stale. A refresh is cancelled when its
+    /// key is written or deleted, after `computeTimeout`, and at shutdown. After a failure, a call
+    /// tries again within a second.
     public var staleWhileRevalidate: Duration
     /// How long calls return nil without computing after a closure has returned nil. It must be
     /// positive, and counts as at most ten minutes. A write or delete of the key ends that time.

@@ -35,9 +35,11 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
     ///   - consistency: The level of reads and writes, in place of the configuration's. Reads then
     ///     bypass the near cache. Atomic calls need a majority of the key's owners at every level,
     ///     and searches treat every level but `one` as `quorum`.
-    ///   - timeout: The time limit for each call, in place of the configuration's.
+    ///   - timeout: The time limit for each call, in place of the configuration's. It applies to
+    ///     each step of `update`, and not to `delete(matching:)`.
     ///   - session: The session whose earlier reads and writes each read and search must reflect.
-    ///   - policy: The lifetimes of computed values. Its tags are added to the keyspace's.
+    ///   - policy: The lifetimes of computed values. It replaces the whole policy, except that its
+    ///     tags are added to the keyspace's.
     ///   - tags: Further tags, such as one for a single ID.
     public func with(
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil,

@@ -4,6 +4,10 @@ public import GrepvineDistCore
 ///
 /// Code that takes an `any GrepvineKeyspaceProtocol<Int, Product>` can be tested with a fake,
 /// without a cluster. A fake needs the first four methods; <doc:Testing> has one.
+///
+/// Test code that uses conditions or grep with an embedded cluster, since a fake of those would
+/// test little. The protocol gains no further requirement without a default, which would break
+/// every fake.
 public protocol GrepvineKeyspaceProtocol<ID, Value>: Sendable {
     /// The type of the IDs.
     associatedtype ID: GrepvineID

@@ -4,6 +4,9 @@
 /// The encoding is a line with three numbers for each edit, separated by spaces: the bytes of the
 /// chunk to keep, those to remove after them, and the bytes to add there. The added lines follow
 /// unchanged, so that grep's prefilter and index see them. An empty patch has no bytes.
+///
+/// A removal on a full node writes a new chunk instead, and so does an element with an empty name,
+/// whose line would look like a line of the index.
 struct ChunkPatch: Equatable, Sendable {
     private struct Edit: Equatable, Sendable {
         /// The place of the added lines in the patched text.
@@ -20,6 +23,9 @@ struct ChunkPatch: Equatable, Sendable {
     private(set) var lines: [UInt8] = []
 
     /// The limit on the size of a patch, and on the bytes that it removes.
+    ///
+    /// A patch is also limited to an eighth of its chunk. Larger patches would save chunks, but
+    /// every change rewrites the root that holds them all.
     static var maxSize: Int { 256 }
     /// The approximate size of the numbers of an edit, in bytes.
     private static var editSize: Int { 10 }

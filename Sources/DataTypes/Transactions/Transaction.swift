@@ -8,6 +8,9 @@ package struct Transaction: Hashable, Sendable {
         /// A single command, whose reply is not wrapped in an array.
         case command(ArgumentVector)
         /// The text of a script, and its `KEYS` and `ARGV` in a valid EVAL or EVALSHA.
+        ///
+        /// The calls of a block refer to one text, which many calls of a long script would
+        /// otherwise multiply.
         case script([UInt8], call: ArgumentVector)
     }
 

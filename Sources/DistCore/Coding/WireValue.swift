@@ -1,4 +1,4 @@
-/// A value in a message between nodes, or in a stored record (docs/reference/protocol.md). The
+/// A value in a message between nodes, or in a stored record (docs/internals/protocol.md). The
 /// encoding has no names and no padding: the fields follow each other in the order of a
 /// `WireLayout`.
 ///

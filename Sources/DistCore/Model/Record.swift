@@ -5,6 +5,9 @@ package enum RecordKind: Sendable {
 
 /// How much of a full replica's reserved memory and disk space a write may use
 /// (docs/design/storage.md).
+///
+/// A Paxos round on a full node does not mix removals with other writes, because it would be
+/// rejected as a whole.
 package enum WriteAdmission: UInt8, Sendable {
     /// None of it.
     case ordinary

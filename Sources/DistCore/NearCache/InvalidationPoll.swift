@@ -9,6 +9,9 @@ package struct InvalidationPoll: Sendable {
     }
 
     /// The maximum number of hits that one poll reports.
+    ///
+    /// Of many more keys in use, the nodes learn of a sample, which favours those with the most
+    /// hits.
     package static let maxHits = 2048
 
     /// The number of the request that awaits its response, if any.

@@ -4,6 +4,9 @@
 /// The encoding of n arguments is n + 1 offsets, and then their bytes. Each offset takes 4 bytes,
 /// little-endian, and counts from the start of the encoding. Argument i lies between the offsets
 /// i and i + 1, so the first offset gives n, and the last one the size.
+///
+/// Handlers copy the keys, values and elements that they keep, because a view would keep the whole
+/// block in memory.
 package struct ArgumentVector: RandomAccessCollection, Sendable {
     let storage: [UInt8]
     package private(set) var id = CommandID()

@@ -2,6 +2,10 @@ import GrepvineJSON
 
 /// A pass over a JSON text that changes some of its values and copies all other bytes
 /// (docs/design/data-types.md).
+///
+/// The paths of a command share one work limit, and the editor checks its output as it writes. A
+/// command with a slow path, such as a filter, is never batched, so that the time slice can end
+/// after it.
 package struct JSONEditor {
     package enum Edit {
         /// The new value must be valid JSON.

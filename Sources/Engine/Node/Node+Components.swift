@@ -5,6 +5,10 @@ import GrepvineServices
 
 extension Node {
     /// The table of components, in the order in which every life-cycle call reaches them.
+    ///
+    /// It is generic code and not an array, so that `nextWake`, which every iteration of the event
+    /// loop calls, compiles to a few comparisons. Work that needs two components is a static method
+    /// beside it.
     func visitComponents(with visitor: inout some ComponentVisitor) {
         @inline(__always)
         func visit<Component: NodeComponent & ~Copyable>(_ component: inout Component)

@@ -12,6 +12,9 @@ import GrepvineTransport
 ///
 /// Effects accumulate in `effects`, and frames in the peers' outboxes, until the runtime takes
 /// them.
+///
+/// This type, `NodeContext` and `LocalReplica` are classes, because noncopyable structs with so
+/// many fields are slow to compile.
 package final class Node {
     /// State shared by the components: identity, clocks, peers, timers and pending output.
     package let context: NodeContext

@@ -23,6 +23,8 @@ package struct SessionMemory {
 package struct ConnectionBudget {
     /// The size up to which the requests of a connection, and its replies, count only towards
     /// `MemoryBudget.smallBufferBytes`.
+    ///
+    /// That keeps the usual request away from the budget's tables.
     package static let allowance = 64 << 10
 
     private let session: UInt64

@@ -4,6 +4,9 @@ import GrepvineDistCore
 ///
 /// Lifeguard's local health rises only after probes have failed. Late timers show a shortage of CPU
 /// time before that (docs/design/membership.md).
+///
+/// Probes, suspicions and handshakes get 32 times this delay as a grace period, so that a cluster
+/// that is short of CPU time is slow, but not wrong.
 struct SchedulingDelay: Sendable {
     /// A delay is remembered for one to two periods.
     private static let period = Duration.seconds(10)

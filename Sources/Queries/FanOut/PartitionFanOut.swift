@@ -6,6 +6,9 @@ import GrepvineReplication
 ///
 /// Each partition is at all times in enough shares, or in `uncovered`. Shares are only ever
 /// appended, so the caller finds the new ones at the end and keeps its own state under their index.
+///
+/// Partitions that have moved since their share was made are assigned afresh, and answers from
+/// before the move do not count towards the new quorum.
 struct PartitionFanOut {
     /// The owners that must answer for each partition.
     enum Coverage { case oneOwner, allOwners, quorum }

@@ -8,6 +8,10 @@ import GrepvineStorage
 /// An owner tries its own clients' commands in one phase. For any other round all nodes choose the
 /// same proposer, so that their commands do not preempt each other. Any node can propose at any
 /// time; ballots keep concurrent proposers safe.
+///
+/// The outcome query relies on a proposer that stores last. Suppose that A stored a result first,
+/// and was cut off before any accept left. The command would run again, although a read may have
+/// copied A's record to a quorum and returned it.
 package struct AtomicCommandCoordinator: ~Copyable {
     private let inPlace = InPlace()
     /// The replicas' answers to the question whether a fenced command was applied.

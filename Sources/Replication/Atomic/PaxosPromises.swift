@@ -9,6 +9,10 @@ package import GrepvineDistCore
 /// failed (see `overdue`), an owner rewrites the key with its current value, which ends the promise
 /// like any other write. A promise held by a multi-key transaction is an intent: the transaction
 /// may have committed, so its commit record is consulted first.
+///
+/// A write at ONE or LOCAL_QUORUM waits only for a retry, which all owners know of. If it waited
+/// for a promise, the third owner would acknowledge it alone, and the next round would overwrite
+/// it.
 package struct PaxosPromises: ~Copyable, Sendable {
     private let inPlace = InPlace()
     /// The promise on one key.

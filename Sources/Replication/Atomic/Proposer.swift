@@ -14,6 +14,10 @@ import GrepvineTransport
 ///
 /// The usual round comes first in this file: `propose` queues a command, `startRound` evaluates it
 /// on the local copy, `beginAccept` sends the result, and `finishAcceptedRound` replies.
+///
+/// A `SET` or `DEL` that a later command of its round overwrites gets a version just below the
+/// ballot, so that a version never names two values. A command that only reads runs on the nearest
+/// owner, and moves to the key's proposer if it meets a write.
 package struct Proposer: ~Copyable {
     private let inPlace = InPlace()
     private(set) var queues: CommandQueues
@@ -81,6 +85,9 @@ package struct Proposer: ~Copyable {
     }
 
     /// Makes the key's next round use both phases, because an owner has refused a one-phase round.
+    ///
+    /// On a busy key, the ordinary accept that this owner gets instead could come too late for
+    /// ever.
     package func prepareNextRound(on key: GrepvineKey) { queues[key]?.hasStalePeer = true }
 
     // MARK: A round that succeeds

@@ -3,6 +3,10 @@ import GrepvineDistCore
 /// The ranges of versions that recent Paxos rounds have skipped on a replica: those between the
 /// record that a round has read there and its ballot. A write in such a range must never count as
 /// held, because the round did not see it (rule C2).
+///
+/// Counter-example: B accepts A's `SET` with version 10. Before its reply arrives, A and C run an
+/// `APPEND` that reads version 5 and writes 20. If A now counted itself, the `SET` would be
+/// acknowledged, and ordered between the read and the write of the `APPEND`.
 struct SkippedVersions: Sendable {
     private struct Entry {
         let hash: KeyHash

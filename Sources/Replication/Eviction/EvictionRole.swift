@@ -6,6 +6,9 @@ import GrepvineStorage
 /// A node normally decides in all that it owns. After an absence it knows neither the reads nor
 /// which of its records the others have evicted, so it *defers* to them until it has caught up. It
 /// does so in all partitions, because it would otherwise empty the first that are in sync.
+///
+/// While a plan runs, missed writes are no evidence of an absence, because a healthy replica
+/// rejects requests from other epochs.
 struct EvictionRole {
     /// The period in which a node that was absent catches up.
     private struct CatchUp {

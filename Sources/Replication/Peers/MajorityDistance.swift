@@ -4,6 +4,9 @@ package import GrepvineDistCore
 /// longer than for the best placed member (docs/design/atomic-commands.md).
 ///
 /// Each node judges itself and tells the others, so that all of them choose the same proposers.
+///
+/// A node becomes distant above three times the best time plus 10 ms, and stops being so below
+/// twice the best plus 7 ms. The gap keeps the proposers from changing back and forth.
 package struct MajorityDistance {
     /// Nil until enough peers have replied.
     package private(set) var roundTrip: Duration?

@@ -5,6 +5,8 @@ package import GrepvineDistCore
 ///
 /// The breaker opens after several consecutive timeouts and allows a trial request after a backoff,
 /// which doubles with each failed trial.
+///
+/// If the timeouts continue, the node probes the peer, and suspects it if the probes fail.
 package struct PeerHealth: Hashable, Sendable {
     /// Number of consecutive timeouts that open the breaker.
     static let failureThreshold = 3

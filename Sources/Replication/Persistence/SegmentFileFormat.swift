@@ -1,6 +1,6 @@
 /// Naming and layout of the write-ahead log files, each of which holds one segment.
 package enum SegmentFileFormat {
-    /// Size of the file header in bytes (docs/reference/file-formats.md). It is a multiple of the
+    /// Size of the file header in bytes (docs/internals/file-formats.md). It is a multiple of the
     /// page size, so that the records can be memory-mapped.
     package static let headerSize = 16 << 10
 

@@ -47,6 +47,9 @@ extension LocalReplica {
     /// The owners fill up at different moments, so each can lack writes that the others accepted.
     /// These may use the reserve if eviction cannot make room. They stop below the memory limit,
     /// because an owner that is too small would otherwise exceed it for good.
+    ///
+    /// Such an owner lacks the rest. Until keys are deleted it can also reject overwrites, whose
+    /// reserve is smaller.
     func admission(ofRepairs size: Int) -> WriteAdmission {
         guard let capacity = store.maxUsedBytes else { return .ordinary }
         return size > store.room && store.room > -capacity / 16 ? .repair : .ordinary

@@ -6,6 +6,11 @@ import GrepvineTransport
 /// Forms a new cluster, or finds and joins an existing one (rule P5).
 ///
 /// Methods that produce a topology return it; `Node.adopt` applies it to the affected components.
+///
+/// Among the clusters that it finds, a node prefers an equal seed list, then the most seeds, and
+/// then the cluster whose own seeds lead to the fewest further nodes. A member whose connection it
+/// refuses sends it a summary only if the refusal has the expected name. An empty node at the
+/// address of a dead member would otherwise join, although none of its seeds leads there.
 package struct ClusterFormation {
     /// Random generator for new cluster IDs, and for the random seed with which the node restarts
     /// when it replaces a dead member.
@@ -145,6 +150,10 @@ package struct ClusterFormation {
 
     /// Makes a node without a topology follow the cluster that it has found, or gives up one that
     /// has vanished. Must be called periodically, and when a stranger is seen.
+    ///
+    /// A cluster has vanished when it has had no live member for `seedGracePeriod`. A node that
+    /// waits to be admitted to one that changes its ID takes the new ID with the first topology
+    /// that lists it.
     package mutating func chooseCluster(_ context: NodeContext) {
         guard context.topology == nil else { return }
         let now = context.now.instant

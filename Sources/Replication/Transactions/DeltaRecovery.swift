@@ -5,6 +5,10 @@ import GrepvineDistCore
 ///
 /// A quorum had the base when it granted the intent, and each of its replicas keeps it until it
 /// stores the transaction's version or a higher one.
+///
+/// One of them thus has the base, the result or a newer record, any of which completes the write.
+/// If the base has expired or was evicted, the key is deleted. While an owner has not replied, the
+/// tombstone gets the very next version, because that owner may have the result.
 struct DeltaRecovery {
     enum Result: Equatable {
         case wait

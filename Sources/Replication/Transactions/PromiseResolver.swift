@@ -6,6 +6,10 @@ import GrepvineStorage
 ///
 /// A promise ends when its key is rewritten. For an intent, the transaction's commit record is read
 /// first, and its writes are applied if it exists.
+///
+/// A takeover does not restart the wait for a fence, or proposers that keep preempting each other
+/// would hold the key for ever. The first fence writes nothing if the promised ballot or a higher
+/// version is already chosen, so that slow rounds do not ask for each other's fences.
 package struct PromiseResolver {
     /// Progress of completing a transaction whose coordinator appears to have failed.
     private struct TransactionRecovery {

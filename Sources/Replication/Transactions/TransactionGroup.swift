@@ -3,6 +3,9 @@ import GrepvineDistCore
 
 /// The transactions that run after a *leader* on the keys that it locks, and commit with it
 /// (docs/design/atomic-commands.md).
+///
+/// Others join while the leader still waits for its own locks, or the first of the clients that
+/// return from one group would run alone.
 struct TransactionGroup: Sendable {
     /// A class, so that a group and its runs do not copy the transaction.
     final class Member: Sendable {

@@ -5,6 +5,9 @@ import GrepvineDocuments
 /// Transcoding writes punctuation, numbers and dates, but copies the letters of strings, and the
 /// digits beside them. A word that every match contains must therefore be in the stored bytes, or
 /// in a stream or base64 there.
+///
+/// It does not know where a string starts, so it reads base64 in all four alignments, and never
+/// rules out base64 of several lines.
 struct SerializedPrefilter: Sendable {
     /// Scanners for the first, the longest and the last word. One is not enough, because all values
     /// may have it, such as the domain of a mail address.

@@ -11,6 +11,15 @@ import GrepvineTransport
 /// The commit thread does what output waits for: it writes the state and the keyring, and syncs the
 /// log with `--fsync always`. The background thread does other syncs and checkpoints, one job at a
 /// time. After a failure, no record is written and no job is started.
+///
+/// The node's thread waits for these threads in two cases. A node that replaces a member waits for
+/// its new ID, which the headers of its files must match. On a full disk whose reserve is low, it
+/// waits for the checkpoint that frees a file, because further removals would take the space that
+/// compaction needs.
+///
+/// Each sync and deletion is timed by itself, so neither a long checkpoint nor a pause of the
+/// process counts as a failed disk. After such a failure the node stops without joining the thread,
+/// and the directory stays locked until that thread or the process has ended.
 final class DiskWriter {
     /// An outcome on which the server must act before it sends more output.
     enum Event {

@@ -298,6 +298,8 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     var listDescriptors: [Int32] { [newFiles.descriptor, directoryDescriptor].compactMap { $0 } }
 
     /// Whether so many log files are open that the complete ones should be synced and closed now.
+    ///
+    /// Every large value has a file of its own.
     var hasTooManyOpenFiles: Bool { descriptors.count > 64 }
 
     /// Closes the log files that take no more appends. Call this only after the descriptors from

@@ -4,7 +4,7 @@ import GrepvineTransport
 
 /// The socket addresses of the peers that advertise a host name, for links and for gossip. A name
 /// can have several records, of which some are outdated or of an address family that the peer does
-/// not listen on. A numeric address stands only for itself.
+/// not listen on. A numeric address stands only for itself, because it may be that of a proxy.
 struct AddressBook {
     private struct Entry {
         /// The address of the last successful handshake.

@@ -108,6 +108,9 @@ extension GrepvineServer {
 
     /// Makes the pending output the last of a Redis connection, if its client can reconnect now.
     /// The socket is corked, so that the reply and the end of the stream arrive in one segment.
+    ///
+    /// A connection stays open after `AUTH`, `PING` and the like, and within `WATCH` or `MULTI`,
+    /// because the library would report an error for the command that follows.
     func closeWithReplyIfDrained(_ session: ServerSession) {
         guard !session.isClosing, session.mayCloseWithReply else { return }
         grepvine_cork(session.connection.descriptor)

@@ -8,6 +8,9 @@ package import GrepvineReplication
 /// An *attempt* is one run of the command that does not wait. After an attempt that has found
 /// nothing, the `KeyTracker` registers the states that it has read with the owners, and their
 /// notice of a change starts the next attempt.
+///
+/// After a wake-up, one client of a key tries, then two, then four, until one finds nothing. A node
+/// lets three round trips pass for each node whose first client has waited longer.
 package struct BlockedClients {
     private struct Client {
         var transaction: Transaction

@@ -6,6 +6,8 @@ package enum TombstonePressure: Comparable, Sendable {
     /// Tombstones use enough memory that they should be purged early.
     case high
     /// Tombstones will soon leave too little memory for live data.
+    ///
+    /// Under `volatile-s3fifo`, this also cuts the interval and the margin of rounds to a quarter.
     case critical
 }
 

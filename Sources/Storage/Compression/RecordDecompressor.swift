@@ -2,6 +2,9 @@ import GrepvineCompression
 import GrepvineDistCore
 
 /// A buffer in which one thread restores compressed records, one at a time.
+///
+/// An LZ4 block can only be decoded from its start, so the store briefly keeps the last large
+/// string that it has decompressed, for commands that read parts of it.
 package final class RecordDecompressor {
     private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
 

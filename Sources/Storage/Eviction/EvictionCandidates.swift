@@ -2,6 +2,9 @@ import GrepvineDistCore
 
 /// The stored bytes of the records in memory that each eviction policy may take.
 /// An update takes O(1). Spilled records are not counted, because the scan does not visit them.
+///
+/// The tombstones that evictions will leave are not deducted in advance, because they are purged
+/// within seconds. Until then a transaction uses the reserve, and a move is retried.
 struct EvictionCandidates {
     /// The bytes of all values that are not pinned, and of the tombstones of expired values.
     private(set) var bytes = 0

@@ -6,6 +6,10 @@ import GrepvineDistCore
 ///
 /// Each partition has a set of 8-way buckets. A full bucket drops its lowest timestamp, which
 /// raises the floor as little as possible. The table has a fixed size once allocated.
+///
+/// A flush keeps the history. Suppose that a key is written twice after the timestamp of a flush
+/// that is on its way, C misses the second write, and A and B evict it. If the flush then cleared
+/// their tables, a read would return the first value from C.
 struct EvictionHistory {
     private var table: MemorySegment?
     private var floors = [HybridTimestamp](

@@ -8,6 +8,10 @@ import GrepvineDistCore
 /// Any version would be accepted for an absent key, even one older than the evicted value. The
 /// `history` therefore keeps the timestamp of each evicted record. The store rejects writes up to
 /// that timestamp, and reports it to readers.
+///
+/// After a crash the files can exceed the memory limit, and a restart leaves the oldest on disk.
+/// They hold the most popular keys, so compaction loads them in the background, and their values
+/// are evicted only if the data no longer fits.
 final class Evictor {
     private var scan: EvictionScanState
     private var ghosts = GhostQueue()

@@ -1,5 +1,8 @@
 /// The part of the search indexes' memory that a store has set aside. A full cache must evict for
 /// it, so it grows in steps that eviction can follow.
+///
+/// It does not begin unless all of it can be had. A node whose keys may not be evicted therefore
+/// builds no index until an eighth of its memory is free.
 struct SearchIndexReservation {
     private var steps: Int
 

@@ -1,5 +1,5 @@
 /// The serialised search index of one segment, in 8-byte aligned parts
-/// (docs/reference/file-formats.md). It is immutable and is shared with the segment's snapshots.
+/// (docs/internals/file-formats.md). It is immutable and is shared with the segment's snapshots.
 /// The parts are opaque here; the search module defines their contents.
 package final class SerializedSearchIndex: Sendable {
     private let memory: MemorySegment

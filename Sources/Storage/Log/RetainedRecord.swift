@@ -1,6 +1,9 @@
 /// A large record that stays readable while its reply waits. It refers to the record in the store
 /// if it can, and otherwise has a copy. Like a snapshot, the reference keeps the segment mapped, and
 /// its records from being overwritten in place.
+///
+/// A reply that still waits after a second copies the value, so that it keeps no freed segment
+/// alive.
 package final class RetainedRecord {
     package private(set) var view: RecordView
     /// The segment that has the record; nil if `view` is this object's own copy.

@@ -52,6 +52,9 @@ struct FlushDatabaseTests {
         #expect(cluster.complete("SELECT 1;EXISTS a") == ":\(inOne)\r\n")
     }
 
+    /// Counter-example: All members report that database 1 is empty. A client writes its first key.
+    /// The second phase then flushes that key too. In a cache this is an eviction, but elsewhere it
+    /// is a lost write.
     @Test("the first key of another database survives if it is written during FLUSHDB")
     func concurrentWrite() {
         let cluster = ThreeNodeCluster()

@@ -232,6 +232,9 @@ struct ClusterTransactionTests {
         #expect(Self.call(["DEL", "c1", "b1"], in: cluster) == ":2\r\n")
     }
 
+    /// Counter-example: A and B report their clocks, and the flush takes the timestamp 10. Before
+    /// it arrives, an `APPEND` reads the old value under ballot 20. The flush drops the value, and
+    /// the round writes it back.
     @Test("a command that runs during FLUSHALL does not write back what the flush deletes")
     func flushDuringCommand() {
         let cluster = ThreeNodeCluster()

@@ -149,6 +149,9 @@ struct EvictionRoleTests {
         #expect(deferring(in: cluster) == [false, !hasPlan, false])
     }
 
+    /// Counter-example: Three of six full nodes stop, and A is paused for two seconds. The others
+    /// make room only for the partitions that A already owns. If A went on deferring, it would
+    /// reject those that move to it until the handover timed out.
     @Test(
         "a node stops deferring when a partition that moves to it does not fit (E2)",
         arguments: [false, true])

@@ -72,6 +72,9 @@ struct LostAttemptTests {
         _ = cluster.client.send(commands.flatMap { TestRedisClient.command($0) })
     }
 
+    /// Counter-example: Only C stores the result of an `INCR`, and a change feed delivers it. A
+    /// fence on A and B overtakes the round, and the command times out before its next one. Its
+    /// client must not be told that nothing was written.
     @Test("a command's failure is indefinite")
     func command() {
         send([["INCR", "k"]])

@@ -103,6 +103,9 @@ struct LostRecordsTests {
         #expect(found == expected)
     }
 
+    /// Counter-example: A has missed the new chunk of a list, but has stored the root that names
+    /// it. The power fails everywhere, and B and C lose both records. If A offered its root, that
+    /// would replace their older, complete version by one that nobody can read.
     @Test(
         "a replica offers its peers the last version that it has complete, and all chunks",
         arguments: [([], "2ab"), ([2], "1a"), ([3], "1ab"), ([0, 2], "0")] as [([Int], String)])

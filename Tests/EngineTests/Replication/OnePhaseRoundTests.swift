@@ -94,6 +94,9 @@ struct OnePhaseRoundTests {
         #expect(!hasPromises)
     }
 
+    /// Counter-example: C is paused. A and B each start an `INCR`, and refuse the other's because
+    /// of their own promise. If their fences waited for these rounds, both clients would time out
+    /// with an unknown outcome.
     @Test("two owners that refuse each other beside a silent third both get definite outcomes")
     func silentThirdOwner() {
         _ = cluster.call([["SET", "k", "0"]])

@@ -19,6 +19,9 @@ struct PausedCoordinatorTests {
         return "no reply"
     }
 
+    /// Counter-example: A block locks x, and its node is paused. The owners fence x, and a client
+    /// sets x and then y. The node resumes and locks y. It would return the old x beside the new y,
+    /// but the owners have rewritten the key of its commit record.
     @Test("a block that writes nothing starts again if its locks were recovered meanwhile (C4)")
     func recoveredLocks() {
         _ = cluster.call([["MSET", "x", "old", "y", "old"]])

@@ -140,6 +140,9 @@ struct PaxosBatchTests {
         #expect(cluster.value(of: "k", at: 2) == "42")
     }
 
+    /// Counter-example: A forwarded command is delayed. The sender fences the key, finds nothing
+    /// and runs the command again. Without `maxBallot`, the proposer then receives it, and takes a
+    /// ballot above the fence.
     @Test("a command that reaches its proposer late is forwarded again and applied once (C6)")
     func lateCommand() {
         cluster.recordConflict(on: "k")

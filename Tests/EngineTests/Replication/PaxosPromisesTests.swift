@@ -52,6 +52,10 @@ struct PaxosPromisesTests {
         #expect(promises.isEmpty == true)
     }
 
+    /// Counter-example: A and B promise ballot 10, and the round reads version 5. Ballot 20
+    /// preempts it on B, and is released. If B had forgotten 10, it would store a `SET` with
+    /// version 7, which is chosen on B and C. The first round then writes 10 without having seen
+    /// it.
     @Test("releasing a higher ballot restores the promise that it preempted")
     func preempted() {
         var promises = PaxosPromises()

@@ -45,6 +45,9 @@ struct PreemptedPromiseTests {
         return reply.contains(value)
     }
 
+    /// Counter-example: A and B promise ballot 10, and the round reads version 5. Only C has
+    /// version 7. A round with ballot 20 preempts B, finds 7 on C and copies it to B, so 7 is
+    /// chosen. That round fails. The first one then writes 10 without having seen 7.
     @Test(
         "a value that a command has returned survives a proposer that has not read it (C2)",
         arguments: [

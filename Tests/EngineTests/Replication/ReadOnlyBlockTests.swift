@@ -42,6 +42,8 @@ struct ReadOnlyBlockTests {
         #expect(hasLocks)
     }
 
+    /// Counter-example: A block reads x. A transaction then moves 10 from x to y, and the block
+    /// reads y. With only one pass, its sum would be 10 too high.
     @Test(
         "C10 a block runs again if its keys change before the second read",
         arguments: [true, false])

@@ -85,6 +85,10 @@ struct ReplyCacheTests {
         #expect(cache.isComplete(after: HybridTimestamp(rawValue: 400)))
     }
 
+    /// That holds only under the round's own promise. Suppose that a round has the promises of A
+    /// and B, and has read version 5. C has promised nothing, and stores a `SET` with version 7 and
+    /// then one with version 30. If C counted the accept as held, it would claim that nothing lay
+    /// between 5 and the ballot.
     @Test("an accept that finds only a newer plain write counts as held and overwritten (C3)")
     func overwritten() {
         let cluster = ThreeNodeCluster()

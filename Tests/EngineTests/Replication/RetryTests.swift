@@ -35,6 +35,9 @@ struct RetryTests {
         return (entry.value, entry.version)
     }
 
+    /// Counter-example: A and B store the value 1, but the reply to the client is lost. Another
+    /// client reads 1 and sets the key to 2. A retry under a new version would bring 1 back, so one
+    /// `SET` would take effect twice.
     @Test("a retried write is idempotent and keeps its version")
     func isIdempotent() {
         for _ in 0..<3 {

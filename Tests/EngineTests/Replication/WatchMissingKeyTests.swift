@@ -25,6 +25,9 @@ struct WatchMissingKeyTests {
         _ = test.node.withReplica { $0.flush(upTo: limit, 1, for: NodeID(high: 2, low: 1), $1) }
     }
 
+    /// Counter-example: A client watches a missing key. Another creates and deletes it, and the
+    /// tombstone is purged. The key is missing again, so a comparison of versions would let `EXEC`
+    /// run.
     @Test(
         "EXEC aborts if the key was deleted or has expired, and its tombstone is purged",
         arguments: ["SET a 1;DEL a", "SET a 1 PX 10"], blocks)

@@ -6,6 +6,17 @@ import GrepvineStorage
 /// A random run in which nodes must tell their own cluster from another one of the same name
 /// (rules P5 and S1). It has no history to check: each deployment writes one key, which its
 /// members must keep and the members of the other must never serve.
+///
+/// Counter-example: Both deployments have the seed `nodes`, in different DNS domains. One record of
+/// staging is outdated. The lists are equal, but staging's leads to both clusters, and production's
+/// only to one.
+///
+/// Counter-example: An empty node of staging joins production by mistake. It has staging's list,
+/// which leads to both clusters from either side. It must not speak for production.
+///
+/// Counter-example: Production's first node has no seeds, and gets the name and the address of a
+/// seed that staging has lost. Its other nodes were never staging's. If one node were enough,
+/// staging would give up its data.
 final class DeploymentRun {
     enum Scenario: String, CaseIterable {
         /// Nodes of a second deployment take over addresses of the first.

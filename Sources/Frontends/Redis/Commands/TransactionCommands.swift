@@ -81,6 +81,9 @@ enum TransactionCommands {
 
     private static let maxWatchedKeys = 100_000
 
+    /// A watch of a missing key may abort although the key was not created, if its partition has
+    /// purged tombstones newer than a second before WATCH, or has evicted more values of that age
+    /// than it remembers. A purge stays ten seconds behind, or two under memory pressure.
     private static let watch = submitting { (client, arguments, _) throws(CommandFailure) in
         guard client.state.multiState == nil else {
             client.state.multiState?.isAborted = true

@@ -8,6 +8,9 @@ import GrepvineTransport
 /// Batches of all members' journals enter `queue`. Its first candidates form the `window`, in which
 /// duplicates are dropped and values are read. Decided items move to `output` and advance the
 /// cursor.
+///
+/// A read is repeated if the owners have neither the version nor a record of its removal, because a
+/// joining owner can report a write before the others have it.
 package final class ChangeStream {
     enum Phase: Equatable {
         /// The stream is waiting for the ends of the journals, which are its start.

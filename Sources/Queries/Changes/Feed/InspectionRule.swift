@@ -2,6 +2,9 @@ import GrepvineDistCore
 
 /// Decides from the replies of a key's other owners whether a reader still needs a state that one
 /// journal has reported (rule F3).
+///
+/// An expiry is not dropped because every quorum had it at the start: an owner whose clock is
+/// behind may have supplied the value among the existing keys.
 struct InspectionRule {
     /// One owner's reply about the key.
     struct Reply {

@@ -50,6 +50,8 @@ package struct DiskMetrics: Sendable {
 
 /// A node's counters since its start. Most gauges are not stored here but read from the node's
 /// state.
+///
+/// Some counters are not exported. Tests and the simulator see by them that a rare path has run.
 package struct NodeMetrics: Sendable {
     package var started = GrepvineTime(milliseconds: 0)
     /// Resident memory of the whole process in bytes, as of the last second.

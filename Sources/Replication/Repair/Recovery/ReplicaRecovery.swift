@@ -3,6 +3,9 @@ import GrepvineStorage
 
 /// Copies partitions from their other owners: those whose data this node has lost, and those that
 /// are moving to it.
+///
+/// Under load, large partitions are not pulled many at a time even for a stopping member. A full
+/// node compresses and evicts for every page that it merges, and clients' requests would wait.
 package struct ReplicaRecovery {
     /// A partition to copy and the peer to copy it from.
     typealias PullTask = RecoveryTracker.Exchange

@@ -5,6 +5,9 @@ import GrepvineStorage
 /// Coordinates tombstone garbage collection for the partitions of which this node is the first
 /// reachable owner. Tombstones are purged only below a horizon that the owners have agreed on
 /// (rules T1–T4, docs/design/deletion.md).
+///
+/// A round counts only when each owner with a data directory has it in a checkpoint. An owner that
+/// forgot it in a power failure would take itself for excluded, and drop its records.
 package struct TombstoneGC {
     /// One attempt to get a partition's owners to agree on their records up to the timestamp
     /// `limit`, so that the tombstones up to it can be purged.

@@ -2,6 +2,8 @@ package import GrepvineDistCore
 
 /// Chooses the connections that are closed when the `MemoryBudget` is short: first those that hold
 /// most and transfer least (docs/design/node.md).
+///
+/// A connection is stalled if it transfers less than a thirtieth of its memory in a second.
 package struct ClientEviction {
     /// A connection that holds memory, as the runtime sees it.
     package struct Client {

@@ -2,6 +2,10 @@
 ///
 /// The allowance is what the store's limit and the program leave. The limits of clients and of the
 /// store's reserve are fixed parts of it. The uses that can shed load share what is left.
+///
+/// The clients' budget is a quarter of the allowance, because clients can take three times their
+/// budget. It is set aside even while it is unused, because waiting writes and outboxes can only
+/// stop growing.
 package enum MemoryAllowance {
     /// The memory of the program, its threads and the allocator, for each node of a process.
     package static let programBytes = 64 << 20

@@ -8,6 +8,9 @@ import Testing
 
 @Suite("Expired values")
 struct ExpiredValueTests {
+    /// Counter-example: All owners have a value without an expiry. A and B store a newer one that
+    /// expires, and C misses it. If A and B then dropped the record, repair would copy C's old
+    /// value back to them.
     @Test("an expired value hides the older value of an owner that has missed it (T1)")
     func hidesOlderValue() {
         let cluster = ThreeNodeCluster()

@@ -34,6 +34,9 @@ struct RebalanceStepTests {
         view.nextStep(overdueEpoch: 0).begun.map(\.partition)
     }
 
+    /// Counter-example: A's `INCR` is rejected in the joint epoch, and A fences the key. Meanwhile
+    /// the move finishes. D cannot say whether the owner that it has replaced held the `INCR` (M6),
+    /// so the rejections are too few. The only writer of the key gets a conflict.
     @Test("a move waits for the earlier writes of the reachable members (M8)")
     func waitsForWrites() {
         let time = HybridTimestamp(rawValue: 100)

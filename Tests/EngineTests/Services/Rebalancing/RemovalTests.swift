@@ -103,6 +103,8 @@ struct RemovalTests {
         #expect(late.removableMembers(downFor: .zero).map(\.name) == ["n4"])
     }
 
+    /// Counter-example: A and B have a write. B restarts empty, and A is removed before B has
+    /// recovered. Two owners remain, but neither has the write.
     @Test("an owner counts as a copy unless it reports that it has lost the partition")
     func recoveringOwner() {
         var (view, change) = Self.removal(of: 1, from: .healthy(members: 3))

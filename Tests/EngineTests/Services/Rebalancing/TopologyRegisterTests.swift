@@ -121,6 +121,8 @@ struct TopologyRegisterTests {
         #expect(states.last?.votes == votes(at: 1))
     }
 
+    /// Counter-example: A and B accept a topology, and A adopts it. B restarts without its votes.
+    /// With C, it accepts another topology for the same epoch.
     @Test("a node that lost its votes does not vote until it has read the register (M4)")
     func lostVotes() throws {
         try acceptWithoutLearning()
