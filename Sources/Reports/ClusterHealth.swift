@@ -173,7 +173,7 @@ extension ClusterHealth.MemberHealth {
         json.member("recovering", member.recoveringPartitions)
         json.member("settings_version", settings.settingsVersion.map { Int(clamping: $0) })
         if let health {
-            let omitted = ["problem", "warning", "memoryUses", "witnesses", "witnessedBytes"]
+            let omitted: Set = ["problem", "warning", "memoryUses", "witnesses", "witnessedBytes"]
             json.members(of: health, except: omitted)
             json.object("memory_use") { json in
                 for use in health.memoryUses { json.member(use.name, use.bytes) }
