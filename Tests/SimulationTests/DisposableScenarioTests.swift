@@ -241,7 +241,8 @@ struct DisposableScenarioTests {
         let known = simulator.machines[0].process?.node.topology
         let owners = try #require(known).owners(of: Partition(of: "k"))
             .compactMap { simulator.machine(of: $0)?.index }
-        let (holder, lagging) = (owners[0], owners[2])
+        let holder = owners[0]
+        let lagging = owners[2]
         _ = simulator.separate([lagging])
         #expect(simulator.write(1, at: holder))
         simulator.cutAllLinks()
