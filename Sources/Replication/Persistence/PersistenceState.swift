@@ -52,6 +52,10 @@ extension PersistenceState {
         _ horizons: inout PurgeHorizonTable,
         _ promises: inout PaxosPromises, _ context: NodeContext
     ) {
+        // The list of new files may still name a deleted file, which only a later `nextSerial`
+        // tells from a missing one.
+        store.inheritLog(
+            freed: [], next: min(max(persisted.checkpoint?.nextSerial ?? 1, 1), 1 << 63))
         var loaded = SegmentRestoreResult()
         let segments = store.adoptDictionaries(from: persisted.segments).map { segment in
             (

@@ -132,6 +132,15 @@ struct LostRecordsTests {
         #expect(recovered == (isChunkFound ? "2ab" : "1a"))
     }
 
+    @Test("a restart does not reuse the serial numbers of deleted files")
+    func serialNumbers() throws {
+        var log = try Self.log(lost: [])
+        log.checkpoint?.nextSerial = 9
+        let node = Self.node(log, owners: 1)
+        let next = node.replica.makeCheckpoint(node.context).checkpoint.nextSerial
+        #expect(next >= 9)
+    }
+
     private static func finishRecovery(_ node: Node) {
         node.withReplica { replica, context in
             let partition = Partition(of: key)
