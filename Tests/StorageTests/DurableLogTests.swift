@@ -66,6 +66,26 @@ struct DurableLogTests {
         }
     }
 
+    @Test("without lengths in the checkpoint, a sealed file may end torn but not corrupt")
+    func sealedFileWithoutLength() throws {
+        func damage(in bytes: [UInt8]) throws -> Int? {
+            let segment = try #require(MemorySegment(bytes: 4096))
+            segment.buffer.copyBytes(from: bytes)
+            let file = PersistedSegment(serial: 1, segment: segment)
+            return DurableLog(
+                [file], after: LogPosition(nextSerial: 2), lengths: [:], keepsUnsyncedWrites: true
+            ).firstDamage(in: file)
+        }
+        let records = Self.records(5)
+        var bytes = Array(records.joined())
+        let start = bytes.count - records[4].count
+        for end in start..<bytes.count - 8 {
+            try #require(try damage(in: Array(bytes[..<end])) == nil, "\(end)")
+        }
+        bytes[start + 31] ^= 1
+        #expect(try damage(in: bytes) == start)
+    }
+
     @Test("unsynced sectors that a power failure loses are no damage", arguments: 0..<50)
     func lostSectors(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))

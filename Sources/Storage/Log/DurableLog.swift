@@ -63,7 +63,14 @@ package struct DurableLog {
         if file.tail < length { return file.tail }
         guard file.tornBytes > 0 else { return nil }
         // An older file may end with a write that an earlier restart has found torn.
-        guard !checkpoint.isPastFile(file.serial) else { return file.tail == 0 ? 0 : nil }
+        guard !checkpoint.isPastFile(file.serial) else {
+            if file.tail == 0 { return 0 }
+            // The checkpoints of 0.2.0 have no lengths, so the record itself has to tell.
+            guard lengths[file.serial] == nil, let last = file.completeRecordAfterTail,
+                !file.hasZeroes(in: last)
+            else { return nil }
+            return last.lowerBound
+        }
         return file.completeRecordAfterTail.flatMap { isDamage($0) ? $0.lowerBound : nil }
     }
 }
