@@ -52,6 +52,9 @@ struct RedisWorkload {
     private let ballastRows: Range<Int>
     private let evictsBallast: Bool
     private let changesExpiries: Bool
+    /// Whether a `DEL` of several keys is put into `MULTI`, which a cache needs to delete them
+    /// together. In a cache that evicts, the keys of a register need not agree anyway.
+    private let deletesInBlocks: Bool
     var registers = registerKeys.map { _ in LinearizabilityChecker() }
     var collections: [RedisCollection]
     var usesDatabases: Bool
@@ -71,6 +74,7 @@ struct RedisWorkload {
         evictsBallast = plan.evictsBallast
         strings = plan.isFullCache ? StaleStringChecker() : nil
         changesExpiries = plan.changesExpiries
+        deletesInBlocks = plan.topologyScript?.scenario == .plannedInCache
         usesDatabases = plan.flushesDatabases
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
@@ -120,6 +124,8 @@ struct RedisWorkload {
             return [key, "#\(call) " + String(repeating: ".", count: padding)]
         }
         switch (choice, keys.count) {
+        case (0, 2...) where deletesInBlocks:
+            return RedisOperation(multi: [["DEL"] + keys], purpose)
         case (0, _): return RedisOperation(["DEL"] + keys, purpose)
         case (_, 1): return RedisOperation(["SET"] + pairs[0], purpose)
         case (1...2, _): return RedisOperation(multi: pairs.map { ["SET"] + $0 }, purpose)
