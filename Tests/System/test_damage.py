@@ -187,6 +187,62 @@ def test_one_intact_owner_repairs_the_others(new_cluster):
     assert call(nodes[0].resp, "MGET", "account", "last") == [NEW, LAST]
 
 
+def overwrite_without_last_owner(cluster):
+    nodes = cluster.start(3)
+    call(nodes[0].resp, "SET", "account", OLD)
+    cluster.await_sync()
+    nodes[2].kill()
+    for node in nodes[:2]:
+        wait_until(f"{node} misses a peer",
+                   lambda node=node: node.metrics()['members{state="alive"}'] == 2)
+    call(nodes[0].resp, "SET", "account", NEW)
+    return nodes
+
+
+@pytest.mark.parametrize("stop, fault", [("kill", "record"), ("stop", "directory")])
+def test_an_owner_that_has_missed_a_write_repairs_no_damage(new_cluster, stop, fault):
+    cluster = new_cluster(persistent=True)
+    nodes = overwrite_without_last_owner(cluster)
+    for node in nodes[:2]:
+        getattr(node, stop)()
+    flip(*find(nodes[0], NEW))
+    remove(nodes[1].data) if fault == "directory" else flip(*find(nodes[1], NEW))
+    damaged = nodes[:1] if fault == "directory" else nodes[:2]
+    for node in nodes[len(damaged):]:
+        node.start()
+    if fault == "directory":
+        assert_refuses(damaged, ".records is corrupt")
+        assert_accepts_loss(cluster, damaged)
+        return
+    for node in damaged:
+        node.start()
+    # The other one may still wait for the copy from the node that has exited.
+    stopped, *_ = wait_until("a damaged node exits", lambda: [
+        node for node in damaged if node.process.poll() is not None])
+    assert stopped.wait() == 2 and ".records is corrupt" in stopped.log().splitlines()[-1]
+    for node in damaged:
+        assert "recovery-finished" not in node.log().split("log-damaged")[-1]
+
+
+@pytest.mark.parametrize("has_returned", [False, True])
+def test_an_owner_that_has_a_missed_write_repairs_the_others(new_cluster, has_returned):
+    cluster = new_cluster(persistent=True)
+    nodes = overwrite_without_last_owner(cluster)
+    if has_returned:
+        nodes[2].start()
+        cluster.await_healthy()
+        cluster.await_sync()
+        nodes[2].kill()
+    for node in nodes[:2]:
+        node.kill()
+    for node in nodes[:2] if has_returned else nodes[:1]:
+        flip(*find(node, NEW))
+    for node in nodes:
+        node.start()
+    cluster.await_healthy()
+    assert call(nodes[0].resp, "GET", "account") == NEW
+
+
 def test_a_single_node_stops_at_a_corrupt_spilled_value(new_cluster):
     [node] = new_cluster("--max-memory", "16m", "--value-compression", "off").start(
         1, persistent=True)

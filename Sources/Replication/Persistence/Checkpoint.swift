@@ -68,6 +68,11 @@ package struct Checkpoint: Hashable, Sendable {
 }
 
 extension Checkpoint {
+    /// The checkpoint of a member that has no log files, and has yet to recover.
+    package static func empty(owner: NodeID) -> Checkpoint {
+        Checkpoint(owner: owner, wasCleanShutdown: true)
+    }
+
     /// Decodes a checkpoint. Returns nil if it is corrupt.
     package init?(decoding bytes: [UInt8], checksum: ([UInt8]) -> UInt32) {
         guard bytes.count > 4, bytes.starts(with: Self.magic) else { return nil }
@@ -101,8 +106,14 @@ extension Checkpoint {
     /// Notes that the log lacks records, and why, unless the operator has accepted that.
     package mutating func recordLoss(_ damage: String?) {
         isComplete = false
+        metadataRecords.removeAll { $0 == MetadataRecord.startedComplete.encoded }
         guard let damage, self.damage == nil else { return }
         metadataRecords.append(MetadataRecord.damage(damage).encoded)
+    }
+
+    /// Whether the log has every acknowledged write, except for those that a power failure loses.
+    var hasAllSyncedWrites: Bool {
+        isComplete || metadataRecords.contains(MetadataRecord.startedComplete.encoded)
     }
 
     /// Damage that an earlier boot has found, and that no recovery has repaired since.

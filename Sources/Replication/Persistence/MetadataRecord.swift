@@ -35,6 +35,12 @@ enum MetadataRecord: Hashable {
     case fileLengths([UInt64: UInt64])
     /// The description of damage that recovery has yet to repair. Only in checkpoints.
     case damage(String)
+    /// The epochs of this directory's boots that began without a topology. Only in checkpoints.
+    case bootsWithoutTopology([UInt64])
+    /// The node is recovering, but has lost only unsynced records. Only in checkpoints.
+    case startedComplete
+    /// A member's entry in `MissedWrites`, which replaces its earlier ones.
+    case missedWrites(PartitionSet, by: NodeID)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
@@ -68,6 +74,9 @@ enum MetadataRecord: Hashable {
         case .clock(let clock): bytes.write(case: 5, clock)
         case .fileLengths(let lengths): bytes.write(case: 14, lengths)
         case .damage(let description): bytes.write(case: 15, description)
+        case .bootsWithoutTopology(let epochs): bytes.write(case: 16, epochs)
+        case .startedComplete: bytes.write(17 as UInt8)
+        case .missedWrites(let partitions, let member): bytes.write(case: 18, partitions, member)
         }
         return bytes.bytes
     }
@@ -120,6 +129,9 @@ enum MetadataRecord: Hashable {
         case 13: return .evictedRecords(try body.readRest())
         case 14: return .fileLengths(try body.read())
         case 15: return .damage(try body.read())
+        case 16: return .bootsWithoutTopology(try body.read())
+        case 17: return .startedComplete
+        case 18: return try .missedWrites(body.read(), by: body.read())
         default: throw MalformedMessage()
         }
     }

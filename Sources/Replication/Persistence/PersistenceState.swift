@@ -11,6 +11,11 @@ struct PersistenceState {
     private(set) var startedComplete = false
     /// Describes corrupt or missing records, until they are recovered or their loss is accepted.
     var damage: String?
+    /// The epochs of the boots that began without a topology, until the replica is complete.
+    private(set) var bootsWithoutTopology: [UInt64] = []
+    /// Bounds the checkpoint of a node that restarts again and again before it joins.
+    private static let maxBootsWithoutTopology = 256
+    private(set) var missedWrites = MissedWrites()
     /// An upper bound on the timestamps stored before this restart. Valid only if all acknowledged
     /// writes were found on disk (`isIntact`).
     private(set) var restoredClock = HybridTimestamp(rawValue: 0)
@@ -77,7 +82,7 @@ extension PersistenceState {
         isIntact = persisted.isIntact && loaded.corrupt.isEmpty && persisted.damage == nil
         if !context.configuration.startsInRecovery {
             damage = persisted.damage
-            startedComplete = checkpoint?.isComplete == true && damage == nil
+            startedComplete = checkpoint?.hasAllSyncedWrites == true && damage == nil
         }
         metadataSequence = max(
             checkpoint?.metadataSequence ?? 0, loaded.metadataRecords.map(\.number).max() ?? 0)
@@ -86,9 +91,11 @@ extension PersistenceState {
         let later = loaded.metadataRecords.filter { $0.number > checkpoint?.metadataSequence ?? 0 }
         for (_, bytes) in later.sorted(by: { $0.number < $1.number }) {
             // After a crash that lost writes, metadata newer than the checkpoint may depend on
-            // records that never reached the disk. An eviction depends on none.
+            // records that never reached the disk. Evictions and missed writes depend on none.
             switch MetadataRecord(decoding: bytes) {
             case .evictedRecords(let notices)?: records.append(.evictedRecords(notices))
+            case .missedWrites(let partitions, let member)?:
+                records.append(.missedWrites(partitions, by: member))
             case let record? where persisted.isIntact: records.append(record)
             default: break
             }
@@ -166,7 +173,9 @@ extension PersistenceState {
         case .progress(let marker, let member):
             let isOwn = member == context.id
             context.progress.restore(marker, of: member, isOwn: isOwn)
-        case .logEnd, .fileLengths, .damage: break
+        case .logEnd, .fileLengths, .damage, .startedComplete: break
+        case .bootsWithoutTopology(let epochs): bootsWithoutTopology = epochs
+        case .missedWrites(let partitions, let member): missedWrites.restore(partitions, by: member)
         case .withheldRoot(let root):
             withheld.insert(root, isReceived: false)
             context.clock.advance(root.version.clock)
@@ -197,7 +206,7 @@ extension PersistenceState {
     }
 
     /// Appends to the write-ahead log a marker that values have been evicted (once), the evicted
-    /// records, and the purge horizons that have changed.
+    /// records, the writes that other owners have missed, and the purge horizons that have changed.
     mutating func appendChanges(of horizons: inout PurgeHorizonTable, to store: inout RecordStore) {
         if lacksEvictionMarker(store) {
             let record = Self.evictions(of: store)
@@ -211,6 +220,7 @@ extension PersistenceState {
         where !append(.evictedRecords(notices), to: &store) {
             _ = requestCheckpoint()
         }
+        appendOrCheckpoint(missedWrites.update(from: store), to: &store)
         guard !horizons.unpersisted.isEmpty else { return }
         let changed = horizons.unpersisted.filter { resets[$0] == nil }
         for partition in changed.sorted(by: { $0.number < $1.number }) {
@@ -220,6 +230,22 @@ extension PersistenceState {
             horizons.markPersisted(partition)
             hasNewHorizons = true
         }
+    }
+
+    /// Watches the partitions of the unreachable owners, and forgets what the others have missed. A
+    /// damaged node forgets nothing, because it may no longer have those writes.
+    mutating func watchOwners(
+        _ absent: [(member: NodeID, shared: [Partition])], in store: inout RecordStore
+    ) {
+        guard damage == nil else { return }
+        appendOrCheckpoint(missedWrites.keep(only: absent.map { $0.member }), to: &store)
+        for (member, shared) in absent { missedWrites.watch(shared, of: member, in: store) }
+    }
+
+    private mutating func appendOrCheckpoint(
+        _ records: [MetadataRecord], to store: inout RecordStore
+    ) {
+        for record in records where !append(record, to: &store) { _ = requestCheckpoint() }
     }
 
     /// Appends the clock and the progress markers that have changed to the write-ahead log.
@@ -291,8 +317,21 @@ extension PersistenceState {
         records += promises.provisionalKeys.map { .provisional($0) }
         if let loggedEvictions { records.append(loggedEvictions) }
         records += [.clock(context.clock.latest), .logEnd(store.logEnd)]
-        if isComplete { damage = nil }
+        if isComplete {
+            damage = nil
+            bootsWithoutTopology = []
+        } else if startedComplete, damage == nil, !context.progress.isOldCopy {
+            records.append(.startedComplete)
+        }
         if let damage { records.append(.damage(damage)) }
+        if context.topology == nil, bootsWithoutTopology.last != context.bootEpoch {
+            bootsWithoutTopology = Array(
+                (bootsWithoutTopology + [context.bootEpoch]).suffix(Self.maxBootsWithoutTopology))
+        }
+        if !bootsWithoutTopology.isEmpty {
+            records.append(.bootsWithoutTopology(bootsWithoutTopology))
+        }
+        records += missedWrites.records
         records += withheld.loggedRoots.map { .withheldRoot($0) }
         records.append(.progress(context.progress.own, of: context.id))
         records += context.progress.peers.sorted { $0.key < $1.key }

@@ -914,6 +914,7 @@ extension LocalReplica {
         requestRoom(context)
         continueCompression(after: nil, context)
         persistence.appendProgress(to: &store, context)
+        watchAbsentOwners(context)
         partitions.lease.update(context)
         checkIsolation(context)
         replyCache.expire(now: context.now.instant)
@@ -1187,6 +1188,13 @@ extension LocalReplica {
     package func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
         persistence.appendChanges(of: &horizons, to: &store)
         store.drainUnpersisted(body)
+    }
+
+    /// Keeps track of the writes that unreachable owners miss.
+    func watchAbsentOwners(including lost: NodeID? = nil, _ context: NodeContext) {
+        guard isPersistent else { return }
+        let absent = absentOwners(including: lost, context)
+        persistence.watchOwners(absent, in: &store)
     }
 
     package func recordSync(upTo position: LogPosition) {

@@ -13,9 +13,11 @@ extension WriteAheadLog {
         let node = configuration.node
         let format = try StateFile.magic(in: directory)
         // Earlier releases started from a state file alone, as a member without records.
-        let needsCheckpoint =
-            state.topology != nil
-            && (format != StateMigration.magic || access("\(directory)/records", F_OK) == 0)
+        if state.topology != nil, format == StateMigration.magic,
+            try !DurableFile.checkDirectory(directory + "/records")
+        {
+            try createEmptyLog(in: directory, owner: state.id)
+        }
         let wal = try WriteAheadLog(
             directory: directory, owner: state.id, policy: configuration.fsync)
         // A node that spills values to disk loads log files into only a quarter of its memory
@@ -23,7 +25,7 @@ extension WriteAheadLog {
         let limits = node.applying(state.topology?.settings).limits
         let memory = limits.maxMemory.map { limits.eviction == .noeviction ? $0 / 4 : $0 }
         let found = try wal.read(memory: memory, repairsHeaders: node.startsInRecovery, log)
-        guard found != nil || needsCheckpoint else { return (wal, nil) }
+        guard found != nil || state.topology != nil else { return (wal, nil) }
         var contents = found ?? PersistedLogContents(segments: [], checkpoint: nil, isIntact: false)
         if found == nil { contents.damage = wal.checkpointFault }
         // A node that has never been a member has acknowledged nothing.
@@ -48,5 +50,19 @@ extension WriteAheadLog {
         }
         try wal.repair(contents, acceptsLoss: node.startsInRecovery)
         return (wal, contents)
+    }
+
+    /// Creates `records/` together with its checkpoint, without which it would count as damaged.
+    private static func createEmptyLog(in directory: String, owner: NodeID)
+        throws(DataDirectoryError)
+    {
+        let temporary = directory + "/records.tmp"
+        try DurableFile.createDirectory(temporary)
+        try DiskThread.replaceCheckpoint(
+            Checkpoint.empty(owner: owner), in: temporary, progress: {})
+        // Opening the log syncs the new entry.
+        guard rename(temporary, directory + "/records") == 0 else {
+            throw DataDirectoryError.system("rename", temporary)
+        }
     }
 }

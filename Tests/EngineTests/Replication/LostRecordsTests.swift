@@ -209,4 +209,64 @@ struct LostRecordsTests {
         let isComplete = node.replica.makeCheckpoint(node.context).checkpoint.isComplete
         #expect(isComplete == votes)
     }
+
+    @Test(
+        "a log stays complete across restarts during the recovery from a power failure",
+        arguments: [(true, false), (false, false), (true, true)])
+    func restartWhileRecovering(wasComplete: Bool, acceptsLoss: Bool) throws {
+        let first = try Self.log(lost: [])
+        var checkpoint = try #require(first.checkpoint)
+        checkpoint.isComplete = wasComplete
+        for boot in 0..<3 {
+            let log = PersistedLogContents(
+                segments: [], checkpoint: checkpoint, isIntact: false, mayLackUnsyncedRecords: true)
+            let node = Self.node(log, owners: 2)
+            let condition = node.replica.condition(of: Partition(of: Self.key), node.context)
+            let isComplete = wasComplete && (boot == 0 || !acceptsLoss)
+            #expect(condition == (isComplete ? LogCondition.complete : LogCondition.partial))
+            checkpoint = node.replica.makeCheckpoint(node.context).checkpoint
+            #expect(!checkpoint.isComplete)
+            if acceptsLoss { checkpoint.recordLoss(nil) }
+        }
+    }
+
+    @Test(
+        "a sole owner has lost nothing if the boot that its cluster knows had no topology",
+        arguments: [1, 3] as [UInt64])
+    func restartDuringFormation(firstBoot: UInt64) {
+        var configuration = NodeConfiguration()
+        configuration.seeds = [Self.members[1].address]
+        let topology = Topology.initial(
+            cluster: configuration.cluster, clusterID: NodeID(high: 9, low: 9),
+            members: Self.members, replicas: 1)
+        var log: PersistedLogContents?
+        for boot in firstBoot...firstBoot + 2 {
+            let node = Node(
+                configuration: configuration,
+                state: PersistedNodeState(id: Self.members[0].id, bootEpoch: boot), seed: 1,
+                now: MonotonicAndWallTime(instant: .start + .seconds(1), wall: TestNode.start),
+                segmentLog: NullLog(), persisted: log)
+            let checkpoint = node.replica.makeCheckpoint(node.context).checkpoint
+            log = PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: false)
+            let hasLost = node.replica.hasLostDirectory(in: topology, node.context)
+            #expect(hasLost == (firstBoot != Self.members[0].bootEpoch))
+        }
+    }
+
+    @Test("a complete owner repairs the others unless it has missed the writes of a quorum")
+    func missedWrites() {
+        let ids = (0..<3 as Range<UInt64>).map { NodeID(high: $0, low: 1) }
+        let cases: [(owners: [LogCondition], isLoss: Bool)] = [
+            ([.damaged(missedBy: []), .partial, .partial], true),
+            ([.damaged(missedBy: []), .damaged(missedBy: []), .complete], false),
+            ([.damaged(missedBy: [ids[1]]), .partial, .complete], false),
+            ([.damaged(missedBy: [ids[2]]), .partial, .complete], true),
+            ([.damaged(missedBy: [ids[1], ids[2]]), .complete, .complete], false),
+            ([.partial, .partial, .partial], false),
+        ]
+        for (conditions, isLoss) in cases {
+            let owners = Dictionary(uniqueKeysWithValues: zip(ids, conditions))
+            #expect(LossDetector.isLoss(owners, quorum: 2) == isLoss)
+        }
+    }
 }

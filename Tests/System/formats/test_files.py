@@ -54,6 +54,22 @@ def test_a_migrated_directory_has_the_current_format_and_opens_again(release, un
             assert state.startswith(magic) and b"witnesses" not in state
 
 
+def test_an_interrupted_migration_of_a_state_without_records_is_no_damage(unpack):
+    cluster = unpack("stopped")
+    [node] = cluster.members
+    is_migrated = (node.data / "state").read_bytes().startswith(b"GRVSTAT2")
+    shutil.rmtree(node.data / "records")
+    # The first start fails after it has opened the log, and before its first checkpoint.
+    (node.data / "state.tmp").mkdir()
+    assert run(*node.command)[0] != 0
+    (node.data / "state.tmp").rmdir()
+    cluster.launch(node)
+    if is_migrated:
+        cluster.await_ready()
+    else:
+        assert node.wait() == 2 and "checkpoint is missing" in node.log()
+
+
 @pytest.mark.every_build
 def test_a_process_with_two_cores_starts_from_its_data_directory(resume):
     [node] = resume("cores", "--resp-mode", "cluster", cores=2)

@@ -92,6 +92,7 @@ package struct ReplicaRecovery {
     /// Removes all queued and running pulls from `peer`, and starts others in their place.
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
     {
+        replica.watchAbsentOwners(including: peer, context)
         removePulls { $1 == peer }
         windows.remove(peer)
         startPulls(context, replica)
