@@ -118,7 +118,10 @@ extension ClusterTests {
 
         @Test("a typed reader of the feed goes on after values that a full cache has evicted")
         func evictedValues() async throws {
-            let arguments = ["--max-memory", "16m", "--eviction", "s3fifo"]
+            // Compressed products would stay in an open segment, which the pages never fill.
+            let arguments = [
+                "--max-memory", "16m", "--eviction", "s3fifo", "--value-compression", "off",
+            ]
             try await withProducts(arguments: arguments) { products, client, _ in
                 var start = GrepvineFeedStart.now
                 for try await case .checkpoint(let cursor, _, _) in products.changes() {
