@@ -54,7 +54,7 @@ struct SeedTests {
 
     @Test("the simulator detects a command applied twice after its proposer fails (C6)", .long)
     func findsRepeatedCommands() {
-        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 48, among: 1...200))
+        #expect(SeedSearch.detects(.repeatedCommands, lastFoundAt: 68, among: 1...200))
     }
 
     @Test("multi-key transactions stay atomic when nodes crash (C13)", .long)
