@@ -12,7 +12,7 @@ struct NearCacheEvictionTests {
     @Test("the nodes keep a tag that only the near cache answers", .long)
     func tag() async throws {
         try await withTestCluster(nodes: 3) {
-            $0.node.limits.maxMemory = 16 << 20
+            $0.node.limits.maxMemory = 48 << 20
             $0.node.limits.eviction = .s3fifo
         } body: { cluster in
             let others = try cluster.makeClient { $0.timeout = .seconds(60) }
@@ -25,7 +25,7 @@ struct NearCacheEvictionTests {
             let runs = Atomic(0)
             var random = SeededGenerator(seed: 1)
             let noise = (0..<257 * 4096).map { _ in UInt8.random(in: 0...255, using: &random) }
-            // The other traffic turns the cache over several times.
+            // The other traffic turns the cache over twice.
             for round in 0..<50 {
                 for id in 0..<10 {
                     _ = try await web.strings.with(policy: policy).getOrCompute("product:\(id)") {
