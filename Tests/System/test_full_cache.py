@@ -63,7 +63,7 @@ def test_a_killed_node_costs_no_value(new_cluster):
     third.kill()
     expect_sessions(first, "killed")
     third.start()
-    wait_until("the node has recovered", lambda: third.run("ready")[0] == 0)
+    wait_until("the node has recovered", third.is_ready)
     expect_sessions(third, "restarted")
 
 
@@ -85,7 +85,7 @@ def test_a_rolling_restart_needs_no_spare_node(new_cluster):
         assert node.stop() == 0
         expect_sessions(other, f"without-{node.name}")
         node.start()
-        wait_until("the node has its partitions", lambda node=node: node.run("ready")[0] == 0)
+        wait_until("the node has its partitions", node.is_ready)
         cluster.await_members()
     expect_sessions(nodes[0], "restarted")
 
