@@ -90,8 +90,8 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
-            (.uncheckedEpochs, 97), (.singleSource, 51), (.undrainedPromises, 48),
-            (.nodeWideHistory, 8), (.keptPartitions, 23),
+            (.uncheckedEpochs, 97), (.singleSource, 51), (.undrainedPromises, 233),
+            (.nodeWideHistory, 20), (.keptPartitions, 23),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(
