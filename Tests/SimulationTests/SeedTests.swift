@@ -40,8 +40,8 @@ struct SeedTests {
     @Test(
         "the simulator detects each planted bug", .long,
         arguments: [
-            (.countSupersededAsAck, 2), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 10),
-            (.ageBasedPurge, 2), (.replayAfterPurge, 19),
+            (.countSupersededAsAck, 2), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 14),
+            (.ageBasedPurge, 2), (.replayAfterPurge, 1),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(SeedSearch.detects(bug, lastFoundAt: known, among: 1...500))
