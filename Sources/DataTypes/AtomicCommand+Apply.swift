@@ -26,6 +26,8 @@ extension AtomicCommand {
         /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
         /// nil if the value was modified after it was read.
         package var version: GrepvineVersion?
+        /// Receives the keyspace events of writes; nil if nobody subscribes to them.
+        package var events: KeyEventLog?
         /// The command's key and the prefix rules, which only the JSON commands obey.
         var key: [UInt8] = []
         let rules: PrefixRules
@@ -67,7 +69,7 @@ extension AtomicCommand {
         systemCommands + computeCommands + [
             .hidden(batchName, traits: .editsInPlace, batchHandler),
             .hidden(CollectionUpload.commandName, uploadHandler),
-            chunkRewrite, blockingAttempt, putBack,
+            chunkRewrite, fieldRemoval, blockingAttempt, putBack,
         ]
 
     /// Whether the command can modify the value. A write command may still turn out to change
@@ -180,9 +182,24 @@ extension AtomicCommand {
 }
 
 extension CommandDefinition {
-    /// Runs the handler of a single-key command, and enforces the limits on value and reply.
+    /// Runs a single-key command, and records its keyspace events.
     func apply(
         _ arguments: CommandArguments, to value: inout StoredValue?,
+        _ context: AtomicCommand.Context
+    ) throws(CommandFailure) -> CommandReply {
+        guard isWrite, let events = context.events else {
+            return try runHandler(arguments, on: &value, context)
+        }
+        let before = events.before(self, value)
+        let reply = try runHandler(arguments, on: &value, context)
+        if case .error = reply { return reply }
+        events.add(self, arguments, replying: reply, from: before, to: value, context)
+        return reply
+    }
+
+    /// Runs the handler, and enforces the limits on value and reply.
+    private func runHandler(
+        _ arguments: CommandArguments, on value: inout StoredValue?,
         _ context: AtomicCommand.Context
     ) throws(CommandFailure) -> CommandReply {
         guard let handler else { throw .syntax }

@@ -19,6 +19,10 @@ package struct KeyChange {
     package let kind: Kind
     /// Whether anti-entropy or recovery copied the record from another owner.
     package let isCopy: Bool
+    /// Whether the new record is a value that expires.
+    package fileprivate(set) var hasExpiry = false
+    /// Whether the new record is the tombstone that `volatile-s3fifo` leaves.
+    package fileprivate(set) var isEviction = false
 }
 
 /// The source of all changes to a store's keys (rule I1). It records only what its listeners have
@@ -30,9 +34,9 @@ package struct KeyChangeBuffer {
         case none
         /// Deletions and expirations.
         case removals
-        /// Writes too.
+        /// Writes too, and deletes of absent keys.
         case writes
-        /// Also the values that are removed without a tombstone, and deletes of absent keys.
+        /// Also the values that are removed without a tombstone.
         case all
 
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
@@ -136,7 +140,11 @@ package struct KeyChangeBuffer {
                 kind = .deleted
             }
         }
+        let count = batch.changes.count
         append(kind, source.key, hash, source.version, isCopy: isCopy)
+        guard batch.changes.count > count else { return }
+        batch.changes[count].hasExpiry = source.expiry != nil
+        batch.changes[count].isEviction = stored?.version.afterEviction == source.version
     }
 
     /// Records that a stored value has expired or is being removed.
@@ -160,8 +168,8 @@ package struct KeyChangeBuffer {
         let needed: Filter =
             switch kind {
             case .deleted, .expired: .removals
-            case .written: .writes
-            case .removed, .absentKeyDeleted: .all
+            case .written, .absentKeyDeleted: .writes
+            case .removed: .all
             }
         guard filter >= needed && !TagKey.contains(key) || watched[hash] != nil,
             !InternalKey.contains(key)

@@ -367,7 +367,9 @@ extension ClusterTests {
                         heard.append("\(event) \(message[3...].joined(separator: ":"))")
                     }
                     try #require(
-                        heard.sorted() == (0..<8).map { "del key:\($0)" } + ["expired key:8"])
+                        heard.sorted() == (0..<8).map { "del key:\($0)" } + [
+                            "expire key:8", "expired key:8",
+                        ])
                 }
             }
         }

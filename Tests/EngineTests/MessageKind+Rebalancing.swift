@@ -90,6 +90,12 @@ extension MessageKind {
             ]
         ) { PubSubStatusMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
+            name: "keyEvents",
+            samples: [[], ["lpop", "del"]].map {
+                KeyEventsMessage(writes: [.init(version: promise.promised, names: $0)]).encoded()
+            }
+        ) { KeyEventsMessage(decoding: $0.bytes)?.encoded() },
+        MessageKind(
             name: "jobNotice",
             samples: [[], [.init(version: promise.promised, original: .zero)]].map {
                 JobNotice(rewrites: $0).encoded()

@@ -112,7 +112,8 @@ struct PubSubTests {
                 "__keyspace@0__:a __keyspace@0__:a", "__keyspace@0__:a set",
                 "__keyevent@0__:set a", "__keyspace@0__:a __keyspace@0__:a", "__keyspace@0__:a del",
                 "__keyevent@0__:del a",
-                "__keyevent@0__:set b", "__keyevent@1__:set c", "__keyevent@0__:expired b",
+                "__keyevent@0__:set b", "__keyevent@0__:expire b", "__keyevent@1__:set c",
+                "__keyevent@1__:expire c", "__keyevent@0__:expired b",
                 "__keyevent@1__:expired c",
             ])
         _ = client.call("PUNSUBSCRIBE")

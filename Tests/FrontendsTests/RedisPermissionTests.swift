@@ -65,7 +65,6 @@ struct RedisPermissionTests {
             ("~a*", "SORT a STORE a2", "SORT a STORE a2 STORE b"),
             ("~a*", "SORT a BY store GET #", "SORT a GET a*"),
             ("~* db=0", "SORT a GET w*", "SORT a GET *"),
-            ("~* db=1", "SORT @db1/a GET @db1/*", "SORT @db1/a GET @db01/*"),
             ("~a*", "GEORADIUS a 0 0 1 m STORE a2", "GEORADIUS a 0 0 1 m STOREDIST b"),
             ("~* db=0,1", "MOVE a 1", "MOVE a 2"), ("~* db=0,1", "COPY a b DB 1", "COPY a b DB 2"),
             ("~* db=0", "GET a", "GET @db1/a"), ("~* db=0", "SELECT 0", "SELECT 1"),
@@ -83,9 +82,9 @@ struct RedisPermissionTests {
 
     @Test("FLUSHDB by a user of database 0 leaves the other databases alone")
     func flush() {
-        _ = node.admin.run("SET a 1", "SET @db1/a 1")
+        _ = node.admin.run("SET a 1", "SELECT 1", "SET a 1", "SELECT 0")
         #expect(node.user("+@all ~* db=0").run("FLUSHDB") == "+OK\r\n")
-        #expect(node.admin.run("EXISTS a", "EXISTS @db1/a") == ":0\r\n:1\r\n")
+        #expect(node.admin.run("EXISTS a", "SELECT 1", "EXISTS a") == ":0\r\n+OK\r\n:1\r\n")
     }
 
     @Test(

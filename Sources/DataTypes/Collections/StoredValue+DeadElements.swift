@@ -7,9 +7,7 @@ extension StoredValue {
     /// expired at `time`; nil if there are none. The command never changes a live field.
     package func removalOfFields(expiredAt time: GrepvineTime) -> AtomicCommand? {
         guard let field = expiringFields.first(where: { $0.expiry <= time }) else { return nil }
-        // The condition never holds, and the name selects the chunk.
-        let words = ["hpexpireat", "0", "GT", "FIELDS", "1"]
-        return AtomicCommand(words.map { Array($0.utf8) } + [field.name])
+        return .removalOfExpiredFields(near: [field.name])
     }
 
     /// Returns the names of the chunks of a root record that must be rewritten to remove its dead

@@ -18,7 +18,7 @@ struct TableValue: Sendable {
     private(set) var byName = ChunkIndex<NameHashSortKey>()
     private(set) var byScore = ChunkIndex<ScoredMember>()
     private var context: CollectionContext
-    private var isModified = false
+    private(set) var isModified = false
     /// Whether the stored text of a small hash has fields that have expired.
     private var hasDroppedFields = false
 
@@ -239,6 +239,25 @@ struct TableValue: Sendable {
     /// Removes the expired fields from the chunks of the given names.
     mutating func removeExpiredFields(near names: some Collection<[UInt8]>) throws(CommandFailure) {
         for name in try expiredFields(near: names) { try removeByName(name) }
+    }
+
+    /// Does the same, but replaces a chunk in one step if many of its fields have expired.
+    mutating func purgeExpiredFields(near names: [[UInt8]]) throws(CommandFailure) {
+        guard isChunked else { return }
+        try prepare(names)
+        // A chunk that becomes empty is removed, which moves only those after it.
+        let chunks = Dictionary(names.map { (chunk(of: $0), $0) }) { first, _ in first }
+        for (index, name) in chunks.sorted(by: { $0.key > $1.key }) {
+            let text = try byName.text(index, context.chunks)
+            guard !text.isEmpty else { continue }
+            let live = StoredValue(text, .hash).unexpired(at: context.now)?.bytes ?? []
+            if text.count - live.count > ChunkPatch.maxSize {
+                byName.set(index, to: live)
+                isModified = true
+            } else if live.count < text.count {
+                try removeExpiredFields(near: [name])
+            }
+        }
     }
 
     private func expiredFields(near names: some Collection<[UInt8]>) throws(CommandFailure)

@@ -87,6 +87,7 @@ package final class CommandDefinition: Sendable {
         var traits = traits
         if isInPlace { traits.insert(.editsInPlace) }
         if elements == .count { traits.insert(.noTouch) }
+        if blocking != .never, !traits.contains(.waitsForFirstKey) { traits.insert(.namesKeys) }
         self.traits = traits
         self.elements = elements ?? (collection == nil ? nil : .few)
         var categories =
@@ -241,19 +242,21 @@ package final class CommandDefinition: Sendable {
         }
         return command.access.rule
     }
-
-    private static let eventCommands = AtomicCommand.commands.filter {
-        $0.traits.contains(.keyspaceEvent)
-    }
-
-    package static func event(forWriteOf type: GrepvineContentType) -> String? {
-        eventCommands.first { $0.collection == (type.isCollection ? type.unchunked : nil) }?.name
-    }
 }
 
 extension ArgumentVector {
     /// The declaration of the command; nil if its name is unknown, or only the front end has it.
     package var definition: CommandDefinition? { .named(id) }
+
+    /// Whether this is a pop whose reply may not fit into a frame between nodes. It must then run
+    /// as a transaction on its client's node, or its elements would be removed but not returned.
+    package var popsMany: Bool {
+        guard let definition, definition.isWrite, let last,
+            definition.elements == .pop || definition.elements == .random
+                || definition.blocking == .firstArgument
+        else { return false }
+        return Int64(decimal: last) ?? 0 >= 100_000
+    }
 
     package var keyPositions: [Int] { definition?.keys.all(in: count) { Array(self[$0]) } ?? [] }
 }

@@ -34,8 +34,8 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let blind = Self(rawValue: 1 << 11)
     /// The command writes no key, but read-only scripts may not run it.
     package static let publishes = Self(rawValue: 1 << 12)
-    /// The command names the event for all writes of its type, since replicas see only records.
-    package static let keyspaceEvent = Self(rawValue: 1 << 13)
+    /// The write of one key can give data to a blocked client.
+    package static let wakesClients = Self(rawValue: 1 << 13)
 
     /// The handler checks all limits before it changes the value, which is therefore not copied.
     static let editsInPlace = Self(rawValue: 1 << 27)
@@ -56,6 +56,8 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let returnsValue = Self(rawValue: 1 << 14)
     /// The reply holds a part of each value whose size depends on the data.
     package static let returnsSelection = Self(rawValue: 1 << 15)
+    /// The reply begins with the name of a key, or has the names of streams.
+    package static let namesKeys = Self(rawValue: 1 << 31)
     /// The write returns stored data, and can do so again if it is repeated.
     package static let readsBack = Self(rawValue: 1 << 16)
     /// RESP2 encodes a null in the reply as a null array.

@@ -6,7 +6,7 @@ extension AtomicCommand {
         .writes(
             "hset", -4, "hash",
             "Sets the values of hash fields and returns the number of new fields.",
-            traits: [.fast, .keyspaceEvent], access: .write
+            traits: .fast, access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
             .count(try setFields(&value, arguments, context))

@@ -23,8 +23,16 @@ extension DatabaseKeyPrefix {
         return command
     }
 
-    /// Removes the database's prefix from the key names in a reply, as returned by commands such as
-    /// BLPOP and XREAD.
+    /// Returns the error for a name in database 0 under which another database stores its keys; nil
+    /// for any other name.
+    package static func error(forNameInDatabaseZero name: RawSpan) -> String? {
+        let database = split(name).database
+        guard database > 0 else { return nil }
+        return "ERR in database 0, names that begin with '@db\(database)/' are reserved for the"
+            + " keys of database \(database); use SELECT \(database)"
+    }
+
+    /// Removes the database's prefix from the reply to a command with the trait `namesKeys`.
     package static func translated(_ reply: CommandReply, from number: Int) -> CommandReply {
         guard number > 0 else { return reply }
         switch reply {
@@ -45,5 +53,21 @@ extension DatabaseKeyPrefix {
             return reply
         }
         return .bytes(name)
+    }
+}
+
+extension ArgumentVector {
+    /// The error for a command in database 0 that names a key of another database, if it does.
+    var foreignKeyError: String? {
+        guard contains(where: { $0.first == UInt8(ascii: "@") }),
+            definition?.accepts(arguments: count) == true
+        else { return nil }
+        for position in keyPositions {
+            let text = Array(self[position]).withRawSpan {
+                DatabaseKeyPrefix.error(forNameInDatabaseZero: $0)
+            }
+            if let text { return text }
+        }
+        return nil
     }
 }

@@ -76,6 +76,11 @@ extension TransactionContext {
         guard let moved = DatabaseKeyPrefix.key(key, movedTo: Int64(decimal: database)) else {
             throw .error("ERR DB index is out of range")
         }
+        if Int64(decimal: database) == 0,
+            let text = moved.withRawSpan({ DatabaseKeyPrefix.error(forNameInDatabaseZero: $0) })
+        {
+            throw .error(text)
+        }
         return moved
     }
 

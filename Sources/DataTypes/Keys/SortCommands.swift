@@ -29,8 +29,11 @@ extension TransactionContext {
         var isReversed = false
         var isAlphabetic = false
         var target: [UInt8]?
+        /// The database of the sorted key, which the patterns cannot leave.
+        let database: Int
 
         init(_ arguments: CommandArguments) throws(CommandFailure) {
+            database = DatabaseKeyPrefix.number(of: try arguments.copy(1))
             var reader = OptionReader(arguments, from: 2)
             while let option = try reader.next() {
                 switch option {
@@ -93,7 +96,7 @@ extension TransactionContext {
         for element in elements {
             if options.gets.isEmpty { replies.append(.bytes(element)) }
             for pattern in options.gets {
-                let found = try look(up: pattern, for: element, &transaction)
+                let found = try look(up: pattern, for: element, options, &transaction)
                 size += found?.count ?? 0
                 guard size <= maxSize else { throw CommandReply.tooLarge(maxSize) }
                 replies.append(found.map { .bytes($0) } ?? .null)
@@ -116,7 +119,7 @@ extension TransactionContext {
         var weighted: [(element: [UInt8], text: [UInt8], number: Double)] = []
         for element in elements {
             var text: [UInt8]? = element
-            if let by = options.by { text = try look(up: by, for: element, &transaction) }
+            if let by = options.by { text = try look(up: by, for: element, options, &transaction) }
             guard !options.isAlphabetic else {
                 try transaction.countInputs((text?.count ?? 0) / bytesPerInput)
                 weighted.append((element, text ?? [], 0))
@@ -155,12 +158,16 @@ extension TransactionContext {
     }
 
     private static func look(
-        up pattern: [UInt8], for element: [UInt8], _ transaction: inout TransactionContext
+        up pattern: [UInt8], for element: [UInt8], _ options: SortOptions,
+        _ transaction: inout TransactionContext
     ) throws(CommandFailure) -> [UInt8]? {
         if pattern == [UInt8(ascii: "#")] { return element }
         guard pattern.contains(star) else { return nil }
         let (key, field) = substitute(of: pattern, for: element)
-        guard GrepvineKey.isValid(key), let value = try transaction.stored(key) else { return nil }
+        guard GrepvineKey.isValid(key),
+            transaction.usesStoredNames || DatabaseKeyPrefix.number(of: key) == options.database,
+            let value = try transaction.stored(key)
+        else { return nil }
         guard let field else { return value.contentType.isCollection ? nil : value.bytes }
         guard value.contentType.unchunked == .hash else { return nil }
         try transaction.countInputs(1)

@@ -3,7 +3,7 @@ import GrepvineDistCore
 extension AtomicCommand {
     static let listCommands: [CommandDefinition] = [
         push("lpush", "Prepends elements to a list.", atHead: true),
-        push("rpush", "Appends elements to a list.", atHead: false, traits: .keyspaceEvent),
+        push("rpush", "Appends elements to a list.", atHead: false),
         push(
             "lpushx", "Prepends elements to a list only if the list exists.", atHead: true,
             creates: false),
@@ -101,10 +101,9 @@ extension AtomicCommand {
     }
 
     private static func push(
-        _ name: String, _ summary: String, atHead: Bool, creates: Bool = true,
-        traits: CommandTraits = []
+        _ name: String, _ summary: String, atHead: Bool, creates: Bool = true
     ) -> CommandDefinition {
-        .writes(name, -3, "list", summary, traits: traits.union(.fast), access: .write) {
+        .writes(name, -3, "list", summary, traits: [.fast, .wakesClients], access: .write) {
             (value, arguments, context) throws(CommandFailure) in
             guard creates || value != nil else { return .count(0) }
             var list = try ListValue(taking: &value, context)

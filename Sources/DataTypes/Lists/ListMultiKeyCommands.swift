@@ -72,6 +72,14 @@ extension TransactionContext {
             guard lists.allSatisfy({ $0 == GrepvineContentType.list.kind }) else {
                 throw .wrongType
             }
+            // A list that is rotated must not be empty in between, or it would lose its expiry.
+            if source == target {
+                let index = Array((sides[0] == "LEFT" ? "0" : "-1").utf8)
+                let reply = transaction.perform([Array("lindex".utf8), source, index])
+                guard case .bytes(let element) = reply else { return reply }
+                try transaction.add(moved: element, to: target, with: push)
+                return transaction.perform([Array(pop.utf8), source])
+            }
             let reply = transaction.perform([Array(pop.utf8), source])
             guard case .bytes(let element) = reply else { return reply }
             try transaction.add(moved: element, to: target, with: push)

@@ -15,12 +15,11 @@ extension AtomicCommand {
         },
         .writes(
             "restore", -4, "generic", "Creates a key from a value serialised by DUMP.",
-            traits: .dangerous, access: .write, restore),
+            traits: [.dangerous, .wakesClients], access: .write, restore),
         .writes(
             "restore-asking", -4, "generic",
             "Same as RESTORE. MIGRATE sends it from a server in cluster mode.",
-            traits: .dangerous,
-            access: .write, restore),
+            traits: [.dangerous, .wakesClients], access: .write, restore),
     ]
 
     /// The maximum size in bytes of a value that RESTORE decodes. The node serves nothing else

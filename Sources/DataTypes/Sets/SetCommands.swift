@@ -3,7 +3,7 @@ import GrepvineDistCore
 extension AtomicCommand {
     static let setCommands: [CommandDefinition] = [
         .writes(
-            "sadd", -3, "set", "Adds members to a set.", traits: [.fast, .keyspaceEvent],
+            "sadd", -3, "set", "Adds members to a set.", traits: .fast,
             access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in

@@ -65,7 +65,11 @@ extension TransactionContext {
                 }
                 let kind = try transaction.kind(of: try arguments.copy(2))
                 guard kind == nil || kind == GrepvineContentType.set.kind else { throw .wrongType }
-                let reply = transaction.perform([Array("srem".utf8), try arguments.copy(1), member])
+                let source = try arguments.copy(1)
+                if try source == arguments.copy(2) {
+                    return transaction.perform([Array("sismember".utf8), source, member])
+                }
+                let reply = transaction.perform([Array("srem".utf8), source, member])
                 guard reply == .integer(1) else { return reply }
                 try transaction.add(moved: member, to: try arguments.copy(2), with: "sadd")
                 return reply

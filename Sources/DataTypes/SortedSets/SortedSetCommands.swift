@@ -118,13 +118,14 @@ extension AtomicCommand {
     static let sortedSetCommands: [CommandDefinition] = [
         .writes(
             "zadd", -4, "sortedset", "Adds members to a sorted set, or updates their scores.",
-            traits: [.fast, .keyspaceEvent], access: .write
+            traits: [.fast, .wakesClients], access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
             try setScores(ZAddArguments(arguments.all), in: &value, context)
         },
         .writes(
-            "zincrby", 4, "sortedset", "Increments the score of a sorted set member.", traits: .fast
+            "zincrby", 4, "sortedset", "Increments the score of a sorted set member.",
+            traits: [.fast, .wakesClients]
         ) {
             (value, arguments, context) throws(CommandFailure) in
             try setScores(ZAddArguments(arguments.all, isIncrement: true), in: &value, context)

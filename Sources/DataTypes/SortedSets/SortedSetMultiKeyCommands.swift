@@ -114,7 +114,7 @@ extension TransactionContext {
     ) -> CommandDefinition {
         .multiKey(
             name, -3 - position, (0, 0, 0), group, summary, movable: .afterNumKeys(position),
-            blocking: blocking, traits: .removes
+            blocking: blocking, traits: [.removes, .namesKeys]
         ) {
             (transaction, arguments) throws(CommandFailure) in
             let keys = try keys(arguments, countAt: position)

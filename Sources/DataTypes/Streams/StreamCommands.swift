@@ -4,7 +4,7 @@ extension AtomicCommand {
     static let streamCommands: [CommandDefinition] = [
         .writes(
             "xadd", -5, "stream", "Appends an entry to a stream and optionally trims the stream.",
-            traits: [.fast, .keyspaceEvent, .editsInPlace], access: .write, addEntry),
+            traits: [.fast, .wakesClients, .editsInPlace], access: .write, addEntry),
         .writes(
             "xdel", -3, "stream", "Deletes entries from a stream.", traits: [.fast, .removes],
             access: .write

@@ -37,7 +37,7 @@ extension AtomicCommand {
         .writes(
             "set", -3, "string",
             "Sets the string value of a key, optionally with a condition and an expiry.",
-            traits: [.keyspaceEvent, .clientRequest, .conditionalRequest],
+            traits: [.clientRequest, .conditionalRequest],
             access: .write,
             reach: .readsWith(options: ["get", "ifeq"]), route: .set, set),
         .writes(

@@ -28,6 +28,10 @@ package struct Transaction: Hashable, Sendable {
     package var database = 0
     /// Whether the script is forbidden to write, as with EVAL_RO.
     package var isReadOnly = false
+    /// Whether the caller names the keys of all databases as they are stored, as Swift clients do.
+    package var usesStoredNames = false
+    /// Whether the writes have no keyspace events, because they are part of a FLUSHDB.
+    package var isSilent = false
     /// The rights of the caller, which apply to scripts and key listings; nil if it has all.
     package var permissions: TransactionPermissions?
     /// How many owners must store each key before the reply: QUORUM or ALL.

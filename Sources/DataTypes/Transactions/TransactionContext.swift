@@ -40,7 +40,7 @@ package struct TransactionContext: Sendable {
     /// A state to which the transaction returns if a script or a multi-key command fails.
     package struct Savepoint {
         fileprivate let outer: Int
-        fileprivate let (undoCount, messageCount, growth): (Int, Int, Int)
+        fileprivate let (undoCount, messageCount, eventCount, growth): (Int, Int, Int, Int)
     }
 
     /// Returns this node's copy of a key or chunk that has not been read. A result of `.none` ends
@@ -71,6 +71,8 @@ package struct TransactionContext: Sendable {
     package var database: Int
     /// Whether scripts are forbidden to write.
     package var isReadOnly: Bool
+    /// See `Transaction.usesStoredNames`.
+    package var usesStoredNames = false
     /// The rights of the caller; nil if it has all.
     package var permissions: TransactionPermissions?
     package private(set) var context: AtomicCommand.Context
@@ -83,6 +85,8 @@ package struct TransactionContext: Sendable {
     private var missing: MissingInput?
     private var lacksChunks = false
     private var inputCount = 0
+    /// The latest command on several keys, if keyspace events are recorded.
+    private var multiKeyCommand: ArgumentVector?
     /// Whether the running command counts as a read of the keys that it accesses.
     private var touchesKeys = true
     /// The entries as they were before their first change since each open savepoint.
@@ -131,6 +135,8 @@ package struct TransactionContext: Sendable {
         database = transaction.database
         isReadOnly = transaction.isReadOnly
         permissions = transaction.permissions
+        usesStoredNames = transaction.usesStoredNames
+        context.events?.isMuted = transaction.isSilent
         context.microseconds = microseconds
         meter.beginTransaction(time: time)
     }
@@ -170,7 +176,7 @@ package struct TransactionContext: Sendable {
         defer { savepoints = (savepoints.last + 1, savepoints.last + 1) }
         return Savepoint(
             outer: savepoints.current, undoCount: undoLog.count, messageCount: messages.count,
-            growth: meter.growth)
+            eventCount: context.events?.count ?? 0, growth: meter.growth)
     }
 
     /// Ends the innermost savepoint. Its time counts even if its writes do not.
@@ -194,6 +200,7 @@ package struct TransactionContext: Sendable {
         undoLog.removeLast(undoLog.count - kept)
         guard !keepingWrites else { return }
         messages.removeLast(messages.count - savepoint.messageCount)
+        context.events?.truncate(to: savepoint.eventCount)
         meter.growth = savepoint.growth
     }
 
@@ -232,6 +239,7 @@ package struct TransactionContext: Sendable {
         var hasFailed = true
         defer { end(savepoint, keepingWrites: !hasFailed) }
         inputCount = 0
+        if context.events != nil { multiKeyCommand = command }
         let reply = try handler(&self, CommandArguments(command))
         try reply.checkSize(context.maxReplySize)
         if case .error = reply {} else { hasFailed = false }
@@ -269,12 +277,19 @@ package struct TransactionContext: Sendable {
         {
             return .error("ERR Write commands are not allowed from read-only scripts.")
         }
-        guard database > 0 else { return refusal(ofScriptCommand: command) ?? perform(command) }
+        guard database > 0 else {
+            if let refusal = refusal(ofScriptCommand: command) { return refusal }
+            guard !usesStoredNames, let text = command.foreignKeyError else {
+                return perform(command)
+            }
+            return .error(text)
+        }
         let words = command.map { Array($0) }
         let positions = command.definition?.prefixedPositions(in: words) ?? []
         let stored = ArgumentVector(
             DatabaseKeyPrefix.translated(words, at: positions, to: database))
         let reply = refusal(ofScriptCommand: stored) ?? perform(stored)
+        guard command.definition?.traits.contains(.namesKeys) == true else { return reply }
         return DatabaseKeyPrefix.translated(reply, from: database)
     }
 
@@ -404,6 +419,9 @@ package struct TransactionContext: Sendable {
         entries[position].value = value
         // A stamp is valid only under the key for which the value was computed.
         entries[position].value?.stamp = 0
+        if let multiKeyCommand {
+            context.events?.add(multiKeyCommand, of: key, from: old, to: value)
+        }
         entries[position].effects.insert(.updated)
         if existed != hasValue(at: position) { noteToggle(of: GrepvineKey(key)) }
         meter.growth += (value?.sizeBound ?? 0) - (old?.sizeBound ?? 0)
@@ -422,6 +440,7 @@ package struct TransactionContext: Sendable {
         entries[position].effects.insert(.deleted)
         guard let old = entries[position].value.take() else { return false }
         entries[position].effects.insert(.updated)
+        context.events?.add(["del"], of: key)
         noteToggle(of: GrepvineKey(key))
         meter.growth -= old.sizeBound
         return true

@@ -163,6 +163,7 @@ struct IncomingMessage {
         case .flushReply: node.flushes.handleFlushReply(try decode(), envelope, context, replica)
         case .publish: node.pubSub.handlePublish(try decode(), request, from: sender, context)
         case .pubSubStatus: node.pubSub.handleStatus(try decode(), from: sender, context, replica)
+        case .keyEvents: context.keyEventNames.add(try decode())
         case .publishReply:
             node.pubSub.handlePublishReply(try decode(), request, from: sender, context)
         case .writeBatch:

@@ -52,6 +52,7 @@ extension Node {
         leave(visit(&atomicCommands))
         leave(visit(&promiseResolver))
         leave(visit(&orphanChunks))
+        leave(visit(&fieldExpiry))
         leave(visit(&blocked))
         leave(visit(&transactions))
         leave(visit(&ingest))
@@ -98,6 +99,7 @@ extension AntiEntropy: NodeComponent {}
 extension WritePath: NodeComponent {}
 extension AtomicCommandCoordinator: NodeComponent {}
 extension OrphanChunkCollector: NodeComponent {}
+extension FieldExpirySweep: NodeComponent {}
 extension TransactionCoordinator: NodeComponent {}
 extension FlushCoordinator: NodeComponent {}
 extension GrepCoordinator: NodeComponent {}

@@ -64,6 +64,9 @@ extension Node {
     /// Number of clients that are waiting in a blocking command such as BLPOP.
     package var blockedClients: Int { blocked.count }
 
+    /// Whether a blocking command has found no data, and waits for some.
+    package func isWaitingForData(_ request: RequestID) -> Bool { blocked.isWaiting(request) }
+
     /// Unblocks a client as CLIENT UNBLOCK does, with a timeout reply or an error. Returns false if
     /// the client is not blocked.
     package func unblock(_ session: UInt64, withError: Bool) -> Bool {
@@ -73,6 +76,12 @@ extension Node {
     /// Makes the blocking commands of these sessions end as if their timeouts had passed.
     package func timeOutBlockedCommands(of sessions: Set<UInt64>) {
         blocked.timeOut(sessions, context)
+    }
+
+    /// Ends the searches of a session, which get no further response.
+    package func cancelGreps(of session: UInt64) {
+        greps.sessionClosed(session, context, replica)
+        dispatchEvents()
     }
 
     /// Whether FLUSHDB may run as FLUSHALL if no other database has keys. Only a single node

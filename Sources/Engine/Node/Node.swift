@@ -40,6 +40,7 @@ package final class Node {
     /// Ends the promises and transactions of failed proposers (rule C4).
     var promiseResolver = PromiseResolver()
     var orphanChunks = OrphanChunkCollector()
+    var fieldExpiry = FieldExpirySweep()
     /// Coordinates batches of documents.
     package var ingest = IngestQueue()
     /// Estimates the memory that replies will take.
@@ -723,6 +724,7 @@ extension Node {
         next.access = access
         swap(&next.tracker, &tracker)
         next.pubSub = pubSub
+        next.context.keyEventNames.wanted = context.keyEventNames.wanted
         next.effects = effects + next.effects
         next.context.metrics = context.metrics
         next.gossipFilter = gossipFilter

@@ -80,6 +80,7 @@ struct RPCCommands {
                 transaction = Transaction(.command(command))
             }
         }
+        transaction.usesStoredNames = true
         transaction.permissions = TransactionPermissions(
             user: caller.name, rights: caller.permissions)
         node.run(transaction, id)

@@ -120,6 +120,7 @@ struct AdmissionGate: ~Copyable {
         guard mode == .fast, !node.context.redirects(parsed.partition, node.replica) else {
             return .closed
         }
+        if arguments.count > 1, Self.namesDatabase(arguments[1]) { return .closed }
         if caller.isUnrestricted { return .any }
         guard arguments.count > 1, parsed.kind == .get || parsed.kind == .set else {
             return .closed
@@ -176,6 +177,7 @@ struct AdmissionGate: ~Copyable {
                 "ERR Can't execute '\(spec.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE /"
                     + " PING / QUIT / RESET are allowed in this context")
         }
+        if let text = foreignKeyError(spec, arguments) { throw refuse(text) }
         if let moved = ClusterCommands.redirection(spec, arguments, isQueued: isQueued, node) {
             throw refuse(moved)
         }
@@ -183,6 +185,24 @@ struct AdmissionGate: ~Copyable {
             caller.isAuthenticated || spec.traits.contains(.noAuthentication), rule: "U1",
             "\(spec.name) is admitted before a login")
         return spec
+    }
+
+    @inline(__always)
+    private static func namesDatabase(_ argument: UnsafeRawBufferPointer) -> Bool {
+        argument.first == UInt8(ascii: "@") && DatabaseKeyPrefix.split(argument.bytes).database > 0
+    }
+
+    /// Returns the error for a command in database 0 that names a key of another database. The keys
+    /// of a script are checked when it uses them.
+    private func foreignKeyError(_ spec: RESPCommandSpec, _ arguments: RESPArguments) -> String? {
+        guard database == 0, arguments.contains(where: Self.namesDatabase),
+            !spec.definition.isScript
+        else { return nil }
+        for position in spec.keys.all(in: arguments.count, { Array(arguments[$0]) }) {
+            let name = arguments[position]
+            if let text = DatabaseKeyPrefix.error(forNameInDatabaseZero: name.bytes) { return text }
+        }
+        return nil
     }
 
     /// An unknown or malformed command needs only a login, because its only effect is an error.

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// The transactions and Pub/Sub messages of a connection that have their place in the `ReplyQueue`,
+/// The transactions, Pub/Sub messages and pushes of a connection that have their place in the `ReplyQueue`,
 /// but start only when the commands before them have finished (docs/design/front-ends.md).
 ///
 /// The connection goes on reading meanwhile, so that consecutive transactions are submitted as one
@@ -10,6 +10,8 @@ struct DeferredCommands {
     enum Work {
         case transaction(Transaction)
         case publish(channel: [UInt8], payload: [UInt8])
+        /// A push, which waits only for the requests before `awaitedEnd` (see `PushOrder`).
+        case push(GrepvineKey, KeyHash, AtomicCommand, awaitedEnd: UInt64)
     }
 
     /// The commands with their request numbers, oldest first. Transactions are always the last.
@@ -21,13 +23,22 @@ struct DeferredCommands {
     private var window = maxWindow
     /// The requests before this number have their results, or are messages that have been sent.
     private var settledUpTo: UInt64 = 0
+    /// The requests before this number have their results, or are pushes.
+    private var awaitedByPushes: UInt64 = 0
     private(set) var bytes = 0
     private(set) var hasTransactions = false
+    /// The number of pushes to each key. No other command on such a key may start.
+    private var pushes: [KeyHash: Int] = [:]
+    /// Whether the connection's next writes of one key become transactions, until none is left.
+    var groupsWrites = false
 
     private static let maxWindow = 256
 
     var isEmpty: Bool { commands.isEmpty }
     var hasUnsubmitted: Bool { commands.count > submitted }
+    var hasPushes: Bool { !pushes.isEmpty }
+
+    func hasPush(to key: KeyHash) -> Bool { pushes[key] != nil }
 
     /// The request number under which the submitted transactions run.
     var running: UInt64? { submitted > 0 ? commands.first?.number : nil }
@@ -38,11 +49,16 @@ struct DeferredCommands {
         commands.append((number, work, size))
         bytes += size
         if case .transaction = work { hasTransactions = true }
+        if case .push(_, let key, _, _) = work { pushes[key, default: 0] += 1 }
     }
 
     /// Whether the oldest command may start.
     func isReady(_ queue: borrowing ReplyQueue) -> Bool {
-        guard submitted == 0, let number = commands.first?.number else { return false }
+        guard submitted == 0, let (number, work, _) = commands.first else { return false }
+        if case .push(_, _, _, let end) = work {
+            let start = max(settledUpTo, awaitedByPushes)
+            return queue.hasResults(from: start, before: end, exceptPushes: true)
+        }
         return queue.hasResults(from: settledUpTo, before: number)
     }
 
@@ -51,7 +67,12 @@ struct DeferredCommands {
     mutating func start() -> (number: UInt64, work: Work) {
         let (number, work, _) = commands[commands.startIndex]
         guard case .transaction(var transaction) = work else {
-            settledUpTo = number + 1
+            if case .push(_, let key, _, let end) = work {
+                awaitedByPushes = end
+                pushes[key] = pushes[key].flatMap { $0 > 1 ? $0 - 1 : nil }
+            } else {
+                settledUpTo = number + 1
+            }
             _ = remove(1)
             return (number, work)
         }
@@ -90,6 +111,7 @@ struct DeferredCommands {
         if commands.isEmpty {
             commands = []
             hasTransactions = false
+            groupsWrites = false
         }
         invariant(!isEmpty || bytes == 0, rule: "W6", "no deferred command holds \(bytes) bytes")
         return numbers

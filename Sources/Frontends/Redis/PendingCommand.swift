@@ -41,6 +41,8 @@ struct PendingCommand {
     var isBarrier: Bool
     /// If true, the command starts after all earlier commands have completed.
     var waitsForEarlierCommands = false
+    /// Whether the reads are those of a `SnapshotRead`.
+    var isSnapshot = false
     var sentCount = 0
     var firstRequestNumber: UInt64 = 0
     /// True once a request has failed. The remaining requests are then not sent.

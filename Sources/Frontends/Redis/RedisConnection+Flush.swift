@@ -85,8 +85,9 @@ extension RedisConnection {
         guard !keys.isEmpty else { return finish(flush, .atomic(.ok, .zero), node: node) }
         flush.deletingCount = keys.count
         databaseFlush = flush
-        let delete = ArgumentVector([Array("del".utf8)] + keys)
-        node.run(onBehalfOfClient(Transaction(.command(delete)), node), request)
+        var delete = Transaction(.command(ArgumentVector([Array("del".utf8)] + keys)))
+        delete.isSilent = true
+        node.run(onBehalfOfClient(delete, node), request)
     }
 
     private func finish(_ flush: DatabaseFlush, _ response: Response, node: Node) {

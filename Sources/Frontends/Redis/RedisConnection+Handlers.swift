@@ -39,10 +39,19 @@ extension RedisConnection {
         return request
     }
 
-    /// Whether no earlier command of the connection keeps one on this key from starting now.
-    func mayStart(on key: GrepvineKey, _ node: Node) -> Bool {
-        !deferred.hasTransactions
-            && (!mayDefer || key.bytes.withUnsafeBytes { node.isKeyIdle($0, for: id) })
+    /// Whether no earlier command of the connection keeps these on one key from starting now.
+    ///
+    /// - Parameter isWatched: Whether they may queue behind other commands on the key.
+    func mayStart(_ commands: [AtomicCommand], on key: GrepvineKey, isWatched: Bool, _ node: Node)
+        -> Bool
+    {
+        guard !deferred.hasTransactions, !deferred.hasPushes, snapshots.isEmpty else {
+            return false
+        }
+        if commands.contains(where: { $0.definition?.wakesClients == true }) {
+            return queue.hasResults(from: 0, before: queue.nextNumber)
+        }
+        return isWatched || !mayDefer || key.bytes.withUnsafeBytes { node.isKeyIdle($0, for: id) }
     }
 }
 

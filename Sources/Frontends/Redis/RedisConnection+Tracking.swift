@@ -46,9 +46,7 @@ extension RedisConnection {
     /// Returns the request to submit in place of `request`, and announces it if it is a write.
     func tracked(_ request: Request, _ id: RequestID, node: Node) -> Request {
         switch request {
-        case .get(let key, _, _, _) where state.cachesReply:
-            noteRead(of: key)
-            return .trackedGet(key)
+        case .get(let key, _, _, _) where state.cachesReply: return .trackedGet(key)
         case .set(let key, _, _, _, _, _), .delete(let key, _, _, _):
             beginOwnWrite(of: key, id, node: node)
         case .atomic(let key, let command):
@@ -98,12 +96,6 @@ extension RedisConnection {
         node.beginOwnWrite(of: key, by: id)
     }
 
-    private func noteRead(of key: GrepvineKey) {
-        if state.database == 0, DatabaseKeyPrefix.number(of: key.bytes) > 0 {
-            usesStoredNames = true
-        }
-    }
-
     private func append(_ message: CacheInvalidation, to output: inout IOBuffer) {
         let version = state.version
         if case .redirectBroken(let target) = message {
@@ -123,12 +115,10 @@ extension RedisConnection {
             output.appendBulk("__redis__:invalidate")
         }
         guard case .keys(let keys, _) = message else { return output.appendNull(version) }
-        let names = keys.flatMap { key -> [[UInt8]] in
+        output.appendArrayHeader(keys.count)
+        for key in keys {
             let start = DatabaseKeyPrefix.split(key.bytes.span.bytes).nameStart
-            let name = Array(key.bytes[start...])
-            return start > 0 && usesStoredNames ? [name, key.bytes] : [name]
+            output.appendBulk(Array(key.bytes[start...]))
         }
-        output.appendArrayHeader(names.count)
-        for name in names { output.appendBulk(name) }
     }
 }

@@ -37,6 +37,14 @@ package final class RedisConnection {
     /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
     private var holdsChunkedReads = false
     private(set) var deferred = DeferredCommands()
+    private var pushOrder = PushOrder()
+    /// The reads of several keys that have no reply yet, oldest first. No other command starts
+    /// meanwhile, because they may be repeated.
+    private(set) var snapshots: ArraySlice<SnapshotRead> = []
+    /// Whether one of them was repeated. The later ones must then not return older values.
+    private var repeatsSnapshots = false
+    /// Whether the commands after the current blocking command are dropped unless it finds data.
+    private var closesIfBlocked = false
     /// Scripts and transactions in flight, by request number.
     var transactions: [UInt64: Transaction] = [:]
     /// The memory of the latest blocking command in bytes.
@@ -67,8 +75,6 @@ package final class RedisConnection {
     /// Hashes of the next keys of the read command that is being submitted.
     private var readKeys: [RecordStore.Prefetch] = []
     var ownWrites = OwnWrites()
-    /// Whether the client has cached a key of another database under its prefixed name.
-    var usesStoredNames = false
     /// The spans of the commands that have no reply yet, oldest first.
     var tracedCommands: [OpenSpan] = []
     /// Buffer for encoding a reply that must be queued behind earlier ones.
@@ -348,6 +354,27 @@ package final class RedisConnection {
             + " lib-name=\(state.library.name) lib-ver=\(state.library.version)\n"
     }
 
+    /// Ends a search or a blocking command, because the client has sent further commands and closed
+    /// the connection. Returns false if these are dropped, as they are in Redis behind a blocking
+    /// command that finds no data.
+    package func endLongCommand(node: Node, output: inout IOBuffer) -> Bool {
+        if isBlocked, let number = queue.barrier {
+            guard !node.isWaitingForData(RequestID(session: id, number: number)) else {
+                return false
+            }
+            if !closesIfBlocked { node.timeOutBlockedCommands(of: [id]) }
+            closesIfBlocked = true
+            return true
+        }
+        node.cancelGreps(of: id)
+        let failure = GrepvineError.notApplied(
+            .disconnected, "the client has closed the connection")
+        for number in queue.runningGreps {
+            complete(number, with: .response(.failure(failure)), node: node, output: &output)
+        }
+        return true
+    }
+
     /// Stops executing commands, for CLIENT KILL. Replies that are about to arrive are still sent.
     /// A command that is blocked or not fully submitted would never complete, so it is cancelled.
     package func kill(node: Node) {
@@ -385,7 +412,8 @@ extension RedisConnection {
     private func takeFastRoute(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool
     {
         guard queue.mode == .on, queue.hasCapacity, !commandStats.isMonitored,
-            !deferred.hasTransactions
+            !deferred.hasTransactions, snapshots.isEmpty,
+            !deferred.hasPushes || !deferred.hasPush(to: parsed.hash)
         else { return false }
         let route = gate.fastRoute(for: parsed, parser.arguments(of: parsed.command), node: node)
         guard route != .closed else { return false }
@@ -574,8 +602,10 @@ extension RedisConnection {
         let number: Int
         let arity: Int
         let name: [UInt8]
+        let definition: CommandDefinition
 
         init?(_ definition: CommandDefinition) {
+            self.definition = definition
             name = Array(definition.name.utf8)
             number = RESPCommandSpec.number(of: definition.name)
             arity = definition.arity
@@ -610,7 +640,11 @@ extension RedisConnection {
         let arguments = parser.arguments(of: parsed.command)
         let id = nextRequest
         switch write.kind {
-        case .atomic: break
+        case .atomic:
+            guard
+                !write.definition.wakesClients
+                    || awaitedEnd(ofPush: write.definition, to: parsed.hash) == nil
+            else { return false }
         case .elementRead:
             guard count - 2 <= DataCommands.maxRepeats,
                 node.mayBeChunked(arguments[1], readBy: self.id)
@@ -619,6 +653,7 @@ extension RedisConnection {
         case .delete:
             guard count == 2 else { return false }
             let size = node.expectedBytes(arguments[1], parsed.hash)
+            pushOrder.add(id.number, write.definition, on: parsed.hash)
             enqueue(parsed.command, write.number, .existingCount, size: size)
             let isIdle = node.isKeyIdle(arguments[1], for: self.id)
             node.submit(
@@ -627,6 +662,7 @@ extension RedisConnection {
             return true
         }
         let command = AtomicCommand(droppingKeyOf: arguments)
+        if write.definition.traits.contains(.removes), command.arguments.popsMany { return false }
         // A command that is queued behind others on its key is batched with them, so the stored
         // value is counted only once.
         let isIdle = node.isKeyIdle(arguments[1], for: self.id)
@@ -636,7 +672,9 @@ extension RedisConnection {
         if node.context.slice.isOver, node.replica.mayBeSlow(command, on: key) { return false }
         let format =
             write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
+        pushOrder.add(id.number, write.definition, on: parsed.hash)
         enqueue(parsed.command, write.number, format, size: size)
+        if write.definition.isPush { queue.markNewestAsPush() }
         // `isBatching` is not updated for SET.
         let isFollowed = node.isBatching && parsed.kind != .set
         let request = Request.atomic(key, command)
@@ -660,7 +698,14 @@ extension RedisConnection {
         output: borrowing IOBuffer
     ) {
         var pendingCommand = pendingCommand
-        pendingCommand.firstRequestNumber = queue.nextNumber
+        if deferred.hasPushes || deferred.groupsWrites {
+            followPushes(&pendingCommand, arguments, node)
+        }
+        if pendingCommand.isSnapshot
+            ? !mayBeginSnapshot(arguments, node) : !snapshots.isEmpty && !pendingCommand.isDeferred
+        {
+            pendingCommand.waitsForEarlierCommands = true
+        }
         if case .transaction = pendingCommand.requestKind, !mayDefer {
             pendingCommand.isBarrier = true
         }
@@ -720,18 +765,23 @@ extension RedisConnection {
                 queue.abandonCommand(pendingCommand.format, state.version)
                 return true
             }
-            guard queue.hasCapacity, !output.isBacklogged else {
-                return false
-            }
+            // No part of a snapshot leaves the queue before its last one has a result.
+            let isInSnapshot = pendingCommand.isSnapshot && pendingCommand.sentCount > 0
+            guard isInSnapshot || queue.hasCapacity && !output.isBacklogged else { return false }
             guard
                 !pendingCommand.waitsForEarlierCommands || pendingCommand.sentCount > 0
                     || queue.isEmpty
             else { return false }
             guard node.canAcceptRequests, !mustYield else {
+                if isInSnapshot { interruptSnapshot(of: pendingCommand, arguments, node) }
                 isThrottled = true
                 return false
             }
             let id = nextRequest
+            if pendingCommand.sentCount == 0 {
+                pendingCommand.firstRequestNumber = id.number
+                if pendingCommand.isSnapshot { hashed = beginSnapshot(arguments, node) }
+            }
             if pendingCommand.isBarrier { queue.setBarrier(at: id.number) }
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
@@ -747,6 +797,7 @@ extension RedisConnection {
             {
                 continue
             }
+            if pendingCommand.isSnapshot { interruptSnapshot(of: pendingCommand, arguments, node) }
             send(index, of: pendingCommand, arguments, id, node: node, output: output)
         }
         return true
@@ -762,6 +813,7 @@ extension RedisConnection {
         func key(_ position: Int) -> GrepvineKey { GrepvineKey(Array(arguments[position])) }
         let request: Request
         var size = 0
+        var isPush = false
         switch command.requestKind {
         case .scan(let keyScan): return begin(keyScan, id, node: node)
         case .grep(let query, let timeout):
@@ -793,6 +845,8 @@ extension RedisConnection {
             size = node.expectedBytes(arguments[index + 1])
         case .delete:
             request = .delete(key(index + 1), state.writeLevel)
+            pushOrder.add(
+                id.number, Self.deleteCommand, on: node.replica.store.hash(of: key(index + 1)))
             size = node.expectedBytes(arguments[index + 1])
         case .set(let options):
             let value = Array(arguments[options.valueIndex])
@@ -813,8 +867,18 @@ extension RedisConnection {
             if node.isKeyIdle(arguments[1], for: self.id) {
                 size = max(size, work, node.expectedBytes(arguments[1]))
             }
+            guard let definition = atomic.definition else { break }
+            let hash = node.replica.store.hash(of: key)
+            let end = definition.wakesClients ? awaitedEnd(ofPush: definition, to: hash) : nil
+            pushOrder.add(id.number, definition, on: hash)
+            isPush = definition.isPush
+            guard let end else { break }
+            add(.push(key, hash, atomic, awaitedEnd: end), format, size: size)
+            if isPush { queue.markNewestAsPush() }
+            return
         }
         queue.append(format, state.version, isLast: isLast, size: size)
+        if isPush { queue.markNewestAsPush() }
         guard state.tracking == nil, let atomic = command.atomicForm(arguments) else {
             return submit(request, id, as: command.readCommand, node: node)
         }
@@ -1075,6 +1139,12 @@ extension RedisConnection {
             case .publish(let channel, let payload):
                 node.pubSub.publish(payload, to: channel, request, node.context)
                 if deferred.isEmpty { return true }
+            case .push(let key, _, let command, _):
+                var push = Request.atomic(key, command)
+                waitForZone(after: push, request, node: node)
+                if state.tracking != nil { push = tracked(push, request, node: node) }
+                node.submit(push, request, isFollowed: deferred.hasPushes)
+                if deferred.isEmpty { return true }
             case .transaction(let transaction):
                 transactions[number] = transaction
                 guard let script = transaction.asAtomicCommand else {
@@ -1103,6 +1173,124 @@ extension RedisConnection {
             _ = queue.receive(.response(response), size: response.valueBytes, number)
         }
         flush(&output, node: node)
+    }
+}
+
+/// Keeps pushes behind the earlier commands of their pipeline.
+extension RedisConnection {
+    private static let deleteCommand = RESPCommandSpec.table[RESPCommandSpec.number(of: "del")]
+        .definition
+
+    /// Returns the number before which all requests must finish before the next one, a push, can
+    /// start. Returns nil if it can start now.
+    private func awaitedEnd(ofPush command: CommandDefinition, to key: KeyHash) -> UInt64? {
+        guard !queue.isEmpty else { return nil }
+        let end = pushOrder.awaitedEnd(of: queue.nextNumber, command, on: key)
+        guard deferred.isEmpty else { return end }
+        if end <= pushOrder.finishedEnd { return nil }
+        guard queue.hasResults(from: pushOrder.finishedEnd, before: end, exceptPushes: true) else {
+            return end
+        }
+        pushOrder.finishedEnd = end
+        return nil
+    }
+
+    /// Keeps a command from overtaking a deferred push to its key.
+    ///
+    /// If each push of a long pipeline is followed by such a command, as by EXPIRE, each would take
+    /// round trips of its own. The writes then become transactions, which commit together.
+    private func followPushes(
+        _ command: inout PendingCommand, _ arguments: RESPArguments, _ node: Node
+    ) {
+        guard !command.isDeferred else { return }
+        var isWrite = true
+        var isPush = false
+        switch command.requestKind {
+        case .atomic(let atomic):
+            isWrite = atomic.mayWrite
+            isPush = atomic.definition?.wakesClients == true
+        case .get where command.requestCount == 1: isWrite = false
+        case .set: break
+        case .delete where command.requestCount == 1: break
+        default:
+            command.waitsForEarlierCommands = true
+            return
+        }
+        let hash = node.replica.store.hash(of: GrepvineKey(Array(arguments[1])))
+        guard deferred.groupsWrites || !isPush && deferred.hasPush(to: hash) else { return }
+        guard isWrite, mayDefer,
+            deferred.groupsWrites || parser.commands.count == CommandParser.capacity,
+            state.writeLevel ?? node.context.configuration.writeConsistency == .quorum
+        else {
+            command.waitsForEarlierCommands = true
+            return
+        }
+        command = PendingCommand(Transaction(.command(ArgumentVector(arguments))), command.format)
+        deferred.groupsWrites = true
+    }
+}
+
+/// Reads of several keys.
+extension RedisConnection {
+    /// Whether the keys have no earlier command of the connection in flight, other than such reads.
+    private func mayBeginSnapshot(_ arguments: RESPArguments, _ node: Node) -> Bool {
+        guard !repeatsSnapshots else { return false }
+        return queue.isEmpty || snapshots.first?.firstNumber == queue.headNumber
+            || arguments.dropFirst().allSatisfy { node.isKeyIdle($0, for: id) }
+    }
+
+    /// Notes the local versions before the first read. Returns the reads that are in `readKeys`.
+    private func beginSnapshot(_ arguments: RESPArguments, _ node: Node) -> Range<Int> {
+        // A single node answers all reads at once, unless `interruptSnapshot` is called.
+        guard
+            !node.context.isSoleOwner || !snapshots.isEmpty || state.cachesReply
+                || state.watched != nil || node.replica.store.hasLargeRecords
+                || !node.context.limits.allowsFastPath
+        else { return 0..<0 }
+        let reads = 0..<arguments.count - 1
+        hashKeys(reads, of: arguments, node)
+        addSnapshot(from: queue.nextNumber, arguments, hashes: readKeys, node)
+        return reads
+    }
+
+    /// Makes a single node repeat a command of which it has not answered all reads at once.
+    private func interruptSnapshot(
+        of command: borrowing PendingCommand, _ arguments: RESPArguments, _ node: Node
+    ) {
+        let number = command.firstRequestNumber
+        guard snapshots.last?.firstNumber != number else { return }
+        addSnapshot(from: number, arguments, hashes: nil, node)
+    }
+
+    private func addSnapshot(
+        from number: UInt64, _ arguments: RESPArguments, hashes: [RecordStore.Prefetch]?,
+        _ node: Node
+    ) {
+        let block = onBehalfOfClient(Transaction(.command(ArgumentVector(arguments))), node)
+        snapshots.append(SnapshotRead(block, firstNumber: number, arguments, hashes: hashes, node))
+    }
+
+    /// Returns whether the oldest command, which has its `count` results, may be answered. If not,
+    /// it has been started again as a transaction.
+    private func confirmSnapshot(_ count: Int, node: Node) -> Bool {
+        guard let snapshot = snapshots.first, snapshot.firstNumber <= queue.headNumber else {
+            return true
+        }
+        let wasRepeated = snapshot.firstNumber < queue.headNumber
+        guard
+            wasRepeated || !repeatsSnapshots && snapshot.isConfirmed(node)
+                || queue.hasFailure(inOldest: count)
+        else {
+            repeatsSnapshots = true
+            node.run(snapshot.block, RequestID(session: id, number: queue.restartOldest(count)))
+            return false
+        }
+        snapshots.removeFirst()
+        if snapshots.isEmpty {
+            snapshots = []
+            repeatsSnapshots = false
+        }
+        return true
     }
 }
 
@@ -1170,6 +1358,14 @@ extension RedisConnection {
             return finishDeferredCommands(with: response, number, node: node, output: &output)
         }
         if databaseFlush?.number == number { return continueFlush(after: response, node: node) }
+        if closesIfBlocked, queue.barrier == number {
+            closesIfBlocked = false
+            if case .atomic(.null, _) = response {
+                transactions[number] = nil
+                isClosing = true
+                return discardReplies()
+            }
+        }
         if !transactions.isEmpty {
             transactions[number] = nil
             if finishExec(response, number, node: node, output: &output) { return }
@@ -1321,6 +1517,7 @@ extension RedisConnection {
         while queue.sharedBytes == 0 || queue.writeSharedPayload(to: &output),
             let count = queue.oldestCompletePartCount()
         {
+            guard snapshots.isEmpty || confirmSnapshot(count, node: node) else { return }
             if queue[0].isSuppressed {
                 var discarded = IOBuffer()
                 guard writeReply(count, to: &discarded, node: node) else { return }
@@ -1333,7 +1530,9 @@ extension RedisConnection {
             if ownWrites.hasFinished { appendOwnInvalidations(to: &output) }
         }
         let count = queue.partialPartCount
-        guard count > 0, let total = pendingCommand?.requestCount else { return }
+        guard count > 0, pendingCommand?.isSnapshot == false,
+            let total = pendingCommand?.requestCount
+        else { return }
         if queue[0].isSuppressed {
             var discarded = IOBuffer()
             guard combine(count, of: total, into: &discarded, node: node) else { return }
@@ -1424,6 +1623,8 @@ extension RedisConnection {
     /// Releases the queued replies, because the connection is closed.
     package func discardReplies() {
         deferred = DeferredCommands()
+        snapshots = []
+        repeatsSnapshots = false
         queue.removeAll()
     }
 

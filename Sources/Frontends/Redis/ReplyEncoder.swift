@@ -26,7 +26,7 @@ struct ReplyEncoder {
             if case .ok = part.format { return output.appendOK() }
             output.appendInteger(receipt.existed ? 1 : 0)
         case .response(.topology): output.appendOK()
-        case .response(.atomic(let reply, _)):
+        case .response(.atomic(var reply, _)):
             var nullEncoding = AtomicCommand.NullEncoding.bulkString
             switch part.format {
             case .clientKill where reply == .integer(0):
@@ -34,12 +34,13 @@ struct ReplyEncoder {
             case .clientKill, .watch: return output.appendOK()
             case .nullableArray, .exec:
                 if case .null = reply { return output.appendNullArray(part.version) }
+            case .keyedReply:
+                if case .null = reply { return output.appendNullArray(part.version) }
+                reply = DatabaseKeyPrefix.translated(reply, from: database)
             case .readCommand(let read, _): nullEncoding = read.nullEncoding
             default: break
             }
-            append(
-                DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
-                part.version, to: &output)
+            append(reply, nullEncoding: nullEncoding, part.version, to: &output)
         case .response(.explanation(let explanation)):
             append(Self.reply(from: explanation), part.version, to: &output)
         case .response(.access(let report)):
@@ -66,8 +67,10 @@ struct ReplyEncoder {
         } else if step.arguments.count > 1 {
             nullEncoding = AtomicCommand(step.arguments.droppingKey()).nullEncoding
         }
+        let namesKeys = step.spec.traits.contains(.namesKeys)
         append(
-            DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
+            namesKeys ? DatabaseKeyPrefix.translated(reply, from: database) : reply,
+            nullEncoding: nullEncoding,
             version, to: &output)
     }
 

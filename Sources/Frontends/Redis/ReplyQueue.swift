@@ -34,6 +34,8 @@ struct ReplyQueue: ~Copyable {
         var command: CommandLatencyTimer?
         /// True if the reply is discarded (CLIENT REPLY).
         var isSuppressed = false
+        /// True for a command for which later pushes do not wait (see `PushOrder`).
+        var isPush = false
     }
 
     /// The result of one request. Large results are boxed to keep `Part` small.
@@ -193,6 +195,8 @@ struct ReplyQueue: ~Copyable {
         parts[parts.count - 1].command = command
     }
 
+    mutating func markNewestAsPush() { parts[parts.count - 1].isPush = true }
+
     /// Terminates the newest command without sending its remaining requests.
     mutating func abandonCommand(_ format: ReplyFormat, _ version: RESPVersion) {
         append(Part(format: format, version: version, isLast: true, size: 0, result: .abandoned))
@@ -297,10 +301,11 @@ struct ReplyQueue: ~Copyable {
     }
 
     /// Whether all requests in a range of numbers have their results.
-    func hasResults(from start: UInt64, before end: UInt64) -> Bool {
+    func hasResults(from start: UInt64, before end: UInt64, exceptPushes: Bool = false) -> Bool {
+        guard end > headNumber else { return true }
         let first = head + Int(max(start, headNumber) - headNumber)
         return parts[..<(head + Int(end - headNumber))].dropFirst(first).allSatisfy {
-            $0.result != nil
+            $0.result != nil || exceptPushes && $0.isPush
         }
     }
 
@@ -312,6 +317,13 @@ struct ReplyQueue: ~Copyable {
         parts[head...].contains { part in
             if part.result == nil, case .grep = part.format { true } else { false }
         }
+    }
+
+    /// The numbers of the GREP commands that are still running.
+    var runningGreps: [UInt64] {
+        (0..<count).filter {
+            if self[$0].result == nil, case .grep = self[$0].format { true } else { false }
+        }.map { headNumber + UInt64($0) }
     }
 
     /// Returns the number of the oldest command's queued requests if all have results, otherwise
@@ -363,6 +375,26 @@ struct ReplyQueue: ~Copyable {
     mutating func remove(_ count: Int) {
         invariant(count == readyParts, "\(count) parts are written, but \(readyParts) are ready")
         discard(count)
+    }
+
+    /// Whether one of the oldest `count` parts has failed.
+    func hasFailure(inOldest count: Int) -> Bool {
+        parts[head..<head + count].contains {
+            if case .response(.failure) = $0.result { true } else { false }
+        }
+    }
+
+    /// Discards the `count` results of the oldest command, whose last part then waits for the reply
+    /// to all of it. Returns the number of that part.
+    mutating func restartOldest(_ count: Int) -> UInt64 {
+        invariant(count == readyParts, "\(count) parts restart, but \(readyParts) are ready")
+        discard(count - 1)
+        bytes -= parts[head].size
+        countMemory(at: head, sign: -1)
+        if case .fetched(_?) = parts[head].result { recordCount -= 1 }
+        parts[head].size = 0
+        parts[head].result = nil
+        return headNumber
     }
 
     private mutating func discard(_ count: Int) {
@@ -421,6 +453,8 @@ enum ReplyFormat {
     case commandReply
     /// Like `commandReply`, but null is encoded as a null array, as for EXEC and BLPOP.
     case nullableArray
+    /// Like `nullableArray`, for a reply whose keys lose the prefix of their database.
+    case keyedReply
     /// EXEC: the replies of the plan's commands, or a null array if a watched key has changed.
     indirect case exec(ExecPlan)
     /// WATCH: replies OK and records the key's version.

@@ -116,6 +116,7 @@ package final class CommandQueue {
         var missingChunks: [[UInt8]] = []
         var hasChanged = false
         var isBelowFence = false
+        var events: KeyEventLog?
     }
 
     static let maxBatchSize = 256

@@ -300,6 +300,7 @@ package struct Proposer: ~Copyable {
         if split != nil, let failure = Record.sizeFailure(of: [root] + chunks.map(\.chunk)) {
             return abortRound(of: queue, failure, context, replica)
         }
+        if let events = result.events { context.announce(events, of: [root]) }
         guard !chunks.isEmpty else {
             return beginAccept(root, admission, of: queue, context, replica)
         }
@@ -488,7 +489,10 @@ package struct Proposer: ~Copyable {
         round.result.before = value
         if round.isEvicted { value = nil }
         round.replies.removeAll(keepingCapacity: true)
+        round.result.events = context.keyEventNames.wanted.makeLog()
         var hasChanged = apply(round, on: queue.key, to: &value, version, context, replica)
+        // Events reach their subscribers only with a record.
+        if let events = round.result.events, events.count > 0 { hasChanged = true }
         round.result.missingChunks = []
         if let chunks {
             queue.chunkBytesLoaded = chunks.bytesRead
@@ -513,6 +517,7 @@ package struct Proposer: ~Copyable {
         let batch = round.batch
         var commandContext = context.commandContext(version: version).on(key)
         commandContext.isShortOfSpace = value?.chunks != nil && replica.store.isShortOfSpace
+        commandContext.events = round.result.events
         let before = value
         var replySize = 0
         // A round writes even if its changes cancel out, because only a write tells the replicas
@@ -536,8 +541,10 @@ package struct Proposer: ~Copyable {
                 continue
             }
             if let mutation = command.mutation {
+                let existed = if case .some = value { true } else { false }
                 let effect = mutation.apply(to: &value, now: context.now.wall)
                 if effect.contains(.written) {
+                    commandContext.events?.add(mutation, of: key, existed: existed, value)
                     hasChanged = true
                     lastMutation = (round.replies.count, value)
                 }

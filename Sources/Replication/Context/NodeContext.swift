@@ -66,6 +66,7 @@ package final class NodeContext {
     let readReports = ReadReportBuffer()
     /// The connections whose reads eviction ignores.
     package var noTouchSessions: Set<UInt64> = []
+    package let keyEventNames = KeyEventNames()
     /// Notifications between components. Those before `firstNewEvent` are being delivered.
     private var events: [ComponentEvent] = []
     private var firstNewEvent = 0

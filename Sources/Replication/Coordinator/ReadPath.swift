@@ -33,6 +33,9 @@ package struct ReadPath: ~Copyable {
     /// The read repairs in flight, each with the IDs of the reads that wait for it.
     private var repairs: [ReadRepairID: [UInt64]] = [:]
     private var hedging: ReadHedging
+    /// How often a client has read a key of this node with another result than the local record.
+    /// That never happens on the fast path.
+    package private(set) var foreignResults: UInt64 = 0
 
     /// Maximum size of a value that is sent in a batch, in bytes.
     static let maxFastPathValueSize = 64 << 10
@@ -829,6 +832,11 @@ package struct ReadPath: ~Copyable {
             failure = .failure(context.failure(for: quorumFailure))
         }
         switch read.purpose {
+        case .get, .trackedGet:
+            if failure == nil { compareWithLocalRecord(outcome, of: read, context, replica) }
+        default: break
+        }
+        switch read.purpose {
         case .transaction(_, _, let bound?)
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
@@ -861,6 +869,18 @@ package struct ReadPath: ~Copyable {
             }
         }
         if failure != nil { context.metrics.readFailures += 1 }
+    }
+
+    private mutating func compareWithLocalRecord(
+        _ outcome: ReadCoordinator.Outcome, of read: PendingRead, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        guard context.isOwner(of: read.partition) else { return }
+        let local = replica.store.find(read.key)
+        let isLocal =
+            outcome.version.map { $0 == local?.version }
+            ?? (local?.isLive(at: context.now.wall) != true)
+        if !isLocal { foreignResults += 1 }
     }
 
     private mutating func remove(_ id: UInt64) -> PendingRead {

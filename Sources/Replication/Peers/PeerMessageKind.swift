@@ -75,6 +75,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case publishReply = 77
     /// The number of messages that a node has published, and the keyspace events that it wants.
     case pubSubStatus = 129
+    /// The keyspace events of the records that a round or transaction is about to write.
+    case keyEvents = 130
     /// A batch of fast-path writes in their storage encoding, and the IDs of the accepted ones.
     case writeBatch = 78
     case writeBatchReply = 79

@@ -41,6 +41,7 @@ extension AtomicCommand {
             time: context.briefRunTime, clock: context.configuration.cpuClock,
             allowance: MemoryBudget.largeSize + size)
         let keys: ArgumentVector = [key.bytes]
+        let eventCount = commandContext.events?.count ?? 0
         var chunkBytes = 0
         let reply = transaction.reading { chunk in
             guard InternalKey.contains(chunk.bytes) else { return nil }
@@ -55,7 +56,10 @@ extension AtomicCommand {
         guard !transaction.isIncomplete, transaction.messages.isEmpty,
             transaction.assumedKeys.isEmpty,
             transaction.meter.exceeded == nil
-        else { return declined }
+        else {
+            commandContext.events?.truncate(to: eventCount)
+            return declined
+        }
         if value != nil, transaction.entries[0].isTouched { replica.countRead(of: key, context) }
         value = transaction.entries[0].value
         isDelete = transaction.entries[0].effects.contains(.deleted)

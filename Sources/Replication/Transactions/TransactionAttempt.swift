@@ -46,6 +46,7 @@ struct TransactionAttempt: Sendable {
     /// The replies of the transaction and of the followers in its group.
     var replies: [CommandReply] = []
     private(set) var rewrittenCommand: ArgumentVector?
+    private(set) var events: KeyEventLog?
     private(set) var messages: [(channel: [UInt8], payload: [UInt8])] = []
 
     /// The most deltas in a commit record. Its recovery reads all of their bases at once.
@@ -130,6 +131,7 @@ struct TransactionAttempt: Sendable {
         replies = execution.replies
         messages = execution.messages
         rewrittenCommand = execution.rewrittenCommand
+        events = execution.events
         bytesRead += execution.chunkBytes
     }
 

@@ -778,6 +778,7 @@ extension TransactionCoordinator {
         if let failure = Record.sizeFailure(of: [records, changes.writes.chunks].joined()) {
             return conclude(run, failure, context, replica)
         }
+        if let events = run.attempt.events { context.announce(events, of: records) }
         // A value that is no longer than a compressed one can still take more memory.
         if replica.store.isOvercommitted, records.contains(where: { $0.kind == .value }) {
             changes.writes.admission = .ordinary

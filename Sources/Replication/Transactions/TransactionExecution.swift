@@ -21,6 +21,7 @@ package struct TransactionTask: Sendable {
     private var followerTimes: [Int64] = []
     /// Whether eviction counts the reads of the transaction's client.
     private let countsReads: Bool
+    private let wantedEvents: KeyChangeBuffer.Filter
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
     init(_ run: RunningTransaction, isBrief: Bool, _ context: NodeContext, _ replica: LocalReplica)
@@ -44,6 +45,7 @@ package struct TransactionTask: Sendable {
         commandContext.isShortOfSpace = replica.store.isShortOfSpace
         engine = context.configuration.scriptEngine
         countsReads = context.countsReads(of: run.request.session)
+        wantedEvents = context.keyEventNames.wanted
         for _ in attempt.group.followers.indices {
             followerTimes.append(context.nextMicroseconds())
         }
@@ -97,10 +99,14 @@ package struct TransactionTask: Sendable {
         _ engine: (any ScriptEngine)?,
         clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionRunResult {
+        var commandContext = commandContext
+        commandContext.events = wantedEvents.makeLog()
+        commandContext.events?.isMuted = transaction.isSilent
         var working = TransactionContext(
             values, listings: transaction.listings, database: transaction.database,
             isReadOnly: transaction.isReadOnly, commandContext)
         working.permissions = transaction.permissions
+        working.usesStoredNames = transaction.usesStoredNames
         working.receivers = receivers
         working.meter = RunMeter(
             time: time, clock: clock, maxGrowth: maxGrowth, allowance: allowance)
@@ -160,6 +166,7 @@ final class TransactionRunResult: Sendable {
 package struct TransactionExecution: Sendable {
     /// The replies of the transaction and of the followers that have run.
     let replies: [CommandReply]
+    let events: KeyEventLog?
     let meter: RunMeter
     let messages: [(channel: [UInt8], payload: [UInt8])]
     let rewrittenCommand: ArgumentVector?
@@ -186,6 +193,7 @@ package struct TransactionExecution: Sendable {
         _ values: TransactionInputs, of attempt: TransactionAttempt, countsReads: Bool
     ) {
         replies = ended.replies
+        events = ended.context.context.events
         meter = ended.context.meter
         messages = ended.context.messages
         rewrittenCommand = ended.context.rewrittenCommand
@@ -209,7 +217,10 @@ package struct TransactionExecution: Sendable {
         if countsReads {
             touchedKeys = entries.lazy.filter { $0.isTouched && $0.original != nil }.map(\.key)
         }
+        let eventNames = events?.names
         var written = entries.indices.filter {
+            // Events reach their subscribers only with a record.
+            if eventNames?[entries[$0].key] != nil { return true }
             let effects = entries[$0].effects
             if effects.contains(.overwritten) { return true }
             if effects.contains(.updated), entries[$0].value != entries[$0].original { return true }

@@ -118,7 +118,13 @@ extension GrepvineServer {
         if session.budget.isWaiting,
             readiness.isHungUp || readiness.isReadClosed && session.resp?.isBlocked == true
         {
-            return closeSession(session)
+            guard session.outlivesFailure, session.resp?.isBlocked == false else {
+                return closeSession(session)
+            }
+            // The end of the wait registers the socket again, which reports the rest of its input.
+            session.hasClientGone = true
+            session.interest.remove(.read)
+            return markDirty(session)
         }
         rearmIfNeeded(session, after: outcome, of: readiness)
         if session.lingerDeadline != nil { return discardInput(outcome, of: session) }
@@ -137,7 +143,10 @@ extension GrepvineServer {
         case .full: if session.budget.isWaiting { session.partialInput = nil }
         case .closed:
             session.isHalfClosed = true
-        case .failed: return closeSession(session)
+        case .failed:
+            guard session.outlivesFailure else { return closeSession(session) }
+            session.isHalfClosed = true
+            session.hasClientGone = true
         }
         markDirty(session)
     }
@@ -247,8 +256,8 @@ extension GrepvineServer {
         }
         if session.drainState != nil { closeWithReplyIfDrained(session) }
         guard withDisk({ $0.write(node, now: now.instant) }) ?? true else { return }
-        let durableEnd = disk?.durableOutputEnd(of: session) ?? .max
-        let outcome = session.connection.flush(upTo: durableEnd)
+        let durableEnd = session.hasClientGone ? .max : disk?.durableOutputEnd(of: session) ?? .max
+        let outcome = sendOutput(of: session, upTo: durableEnd)
         if outcome == .done, session.refill(node: node) {
             // A subscriber that reads quickly must not keep the loop for all of a large message.
             let mayContinue = session.isQueued || SystemClock.instant() < now.instant + Self.maxTurn
@@ -269,7 +278,8 @@ extension GrepvineServer {
             if session.canResume {
                 enqueue(session, in: &runnableSessions)
             } else if session.isHalfClosed && !session.repliesAfterHalfClose {
-                return closeSession(session)
+                guard session.endLongCommand(node: node) else { return closeSession(session) }
+                if session.resp?.isBlocked == false { markDirty(session) }
             } else if session.isClosing && !session.isWaiting {
                 return beginLingeringClose(session)
             }
@@ -285,6 +295,17 @@ extension GrepvineServer {
         case .failed: return closeSession(session)
         }
         updateInterest(session, wantsToWrite: outcome == .wouldBlock)
+    }
+
+    /// Writes to the socket, or discards the output once a Redis client has gone.
+    private func sendOutput(of session: ServerSession, upTo end: UInt64) -> Connection.FlushResult {
+        if !session.hasClientGone {
+            let outcome = session.connection.flush(upTo: end)
+            guard case .failed = outcome, session.outlivesFailure else { return outcome }
+            session.hasClientGone = true
+        }
+        session.connection.output.removeAll()
+        return .done
     }
 
     private static let maxTurn = Duration.milliseconds(50)

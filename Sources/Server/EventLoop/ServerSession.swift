@@ -47,6 +47,9 @@ final class ServerSession {
     private(set) var isPaused = false
     /// Whether the remote end has shut down its sending side.
     var isHalfClosed = false
+    /// Whether a Redis client can no longer be reached. The commands that it has sent still run,
+    /// and their replies are discarded.
+    var hasClientGone = false
     /// When to close a connection whose sending side is shut down. Its input is discarded.
     var lingerDeadline: Instant?
     /// The last loop iteration in which the session resumed processing its buffered input.
@@ -335,6 +338,19 @@ final class ServerSession {
         if let http { return http.repliesAfterHalfClose }
         return resp.map { (!$0.isIdle || $0.isThrottled) && !$0.waitsForGrep && !$0.isBlocked }
             ?? false
+    }
+
+    /// Whether the input is still executed after the connection has failed.
+    var outlivesFailure: Bool {
+        resp != nil && !isClosing && connection.tlsFailure == nil && !connection.isNegotiating
+    }
+
+    /// Lets the commands behind a search or a blocking command run after the end of the input.
+    /// Returns false if none will.
+    func endLongCommand(node: Node) -> Bool {
+        guard let resp, !isClosing, resp.isBlocked || resp.waitsForGrep, !connection.input.isEmpty
+        else { return false }
+        return resp.endLongCommand(node: node, output: &connection.output)
     }
 
     /// Frees the buffers of a client, and those that a burst of a peer's traffic has enlarged.

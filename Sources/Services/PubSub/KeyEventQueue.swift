@@ -1,6 +1,13 @@
 import GrepvineDistCore
 import GrepvineReplication
-import GrepvineStorage
+
+/// A keyspace notification that has not been published yet.
+struct KeyEvent {
+    let key: GrepvineKey
+    let partition: Partition
+    /// The name, such as `lpop`; nil if the commands that have changed the key are unknown.
+    let name: String?
+}
 
 /// The changes of keys that wait to become keyspace notifications.
 ///
@@ -9,14 +16,14 @@ import GrepvineStorage
 struct KeyEventQueue {
     /// A bounded list of changes with the times at which they were stored, oldest first.
     private struct Events {
-        var items: [(change: KeyChange, at: Instant)] = []
+        var items: [(change: KeyEvent, at: Instant)] = []
         var keyBytes = 0
         /// When a change last did not fit.
         var overflowedAt: Instant?
 
         var isFull: Bool { items.count >= 10_000 || keyBytes >= 8 << 20 }
 
-        mutating func append(_ change: KeyChange, at time: Instant) {
+        mutating func append(_ change: KeyEvent, at time: Instant) {
             guard !isFull else {
                 overflowedAt = time
                 return
@@ -45,10 +52,12 @@ struct KeyEventQueue {
 
     var isFull: Bool { own.isFull }
 
-    mutating func add(_ change: KeyChange, _ context: NodeContext, _ replica: LocalReplica) {
+    /// - Parameter isStale: Whether repair has brought the change late or without its events.
+    mutating func add(
+        _ change: KeyEvent, isStale: Bool, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         guard let master = context.master(of: change.partition, replica) else { return }
-        if change.isCopy, context.now.wall - change.version.clock.wall > context.timeouts.operation
-        {
+        if isStale {
             // A master that gets a record by repair has missed the write, and the other owners
             // have relied on it. Publishing the copy would announce a change from long ago.
             if master == context.id, replica.isInSync { hasLoss = true }
@@ -102,8 +111,9 @@ struct KeyEventQueue {
     }
 
     /// Removes and returns the changes that this node must publish.
-    mutating func takeChanges() -> [KeyChange] {
+    mutating func takeChanges() -> [KeyEvent] {
         defer { own = Events(overflowedAt: own.overflowedAt) }
+        if own.items.contains(where: { $0.change.name == nil }) { hasLoss = true }
         return own.items.map(\.change)
     }
 

@@ -41,6 +41,10 @@ package struct PubSub {
     /// events, and to write events.
     private var peerInterestUntil = Instant.start
     private var peerWriteInterestUntil = Instant.start
+    /// Until when this node announces the events of its writes: removals, and all events.
+    private var announcesUntil = (removals: Instant.start, writes: Instant.start)
+    /// Until when a proposer may not have heard that more events are wanted.
+    private var expectsNamesFrom = Instant.start
 
     /// The messages that wait for a `TimeSlice`, oldest first, and the memory of the array.
     private var backlog: ArraySlice<Publication> = []
@@ -328,7 +332,8 @@ extension PubSub {
             resume(context)
         }
         if publications.detectAbsence(context) { disconnectSubscribers(after: .messages, context) }
-        guard wantedKeyEvents > .none else { return }
+        context.keyEventNames.tick(context)
+        guard max(wantedKeyEvents, context.keyEventNames.wanted) > .none else { return }
         publishKeyEvents(context, replica)
         updateFilter(context, replica)
     }
@@ -336,10 +341,12 @@ extension PubSub {
     /// Tells a peer how many messages it should have, and which keyspace events this node's
     /// subscribers need. Must be called when the peer connects, and then periodically.
     package func sendStatus(to peer: NodeID, _ context: NodeContext) {
-        let filter = context.configuration.respMode == .proxy ? subscriptions.keyEventFilter : .none
-        guard filter > .none || publications.needsStatus(peer) else { return }
-        _ = context.send(
-            PubSubStatusMessage(position: publications.sent, filter: filter), 0, to: peer)
+        let names = subscriptions.keyEventFilter
+        guard names > .none || publications.needsStatus(peer) else { return }
+        let status = PubSubStatusMessage(
+            position: publications.sent,
+            filter: context.configuration.respMode == .proxy ? names : .none, names: names)
+        _ = context.send(status, 0, to: peer)
     }
 
     package mutating func handleStatus(
@@ -349,8 +356,9 @@ extension PubSub {
         if let gap = publications.advance(to: status.position, of: peer, isMessage: false) {
             disconnectSubscribers(after: gap, context)
         }
-        guard status.filter > .none else { return }
-        peerInterestUntil = context.now.instant + Self.interestTTL
+        guard max(status.filter, status.names) > .none else { return }
+        keepAnnouncing(status.names, context)
+        if status.filter > .none { peerInterestUntil = context.now.instant + Self.interestTTL }
         if status.filter >= .writes { peerWriteInterestUntil = peerInterestUntil }
         updateFilter(context, replica)
     }
@@ -396,9 +404,43 @@ extension PubSub {
         let now = context.now.instant
         let others: KeyChangeBuffer.Filter =
             now < peerWriteInterestUntil ? .writes : now < peerInterestUntil ? .removals : .none
-        wantedKeyEvents = max(subscriptions.keyEventFilter, others)
+        let wanted = max(subscriptions.keyEventFilter, others)
+        if wanted > wantedKeyEvents { expectsNamesFrom = now + context.timeouts.operation }
+        wantedKeyEvents = wanted
+        keepAnnouncing(subscriptions.keyEventFilter, context)
+        context.keyEventNames.wanted =
+            now < announcesUntil.writes
+            ? .writes : now < announcesUntil.removals ? .removals : .none
         if wantedKeyEvents == .none { keyEvents = KeyEventQueue() }
         replica.keyChanges.setFilter(wantedKeyEvents, for: .keyspaceNotifications)
+    }
+
+    /// Proposers announce events for longer than masters publish them, because a master takes a
+    /// record without names for a loss.
+    private mutating func keepAnnouncing(_ filter: KeyChangeBuffer.Filter, _ context: NodeContext) {
+        let end = context.now.instant + Self.interestTTL * 2
+        if filter > .none { announcesUntil.removals = end }
+        if filter >= .writes { announcesUntil.writes = end }
+    }
+
+    /// Returns the events of a change; nil if a round or transaction has not announced them.
+    private func names(of change: KeyChange, _ context: NodeContext) -> [String]? {
+        switch change.kind {
+        case .removed: return []
+        case .expired: return ["expired"]
+        case .written where wantedKeyEvents < .writes: return []
+        case .absentKeyDeleted where wantedKeyEvents < .writes: return []
+        case .deleted where change.isEviction: return ["evicted"]
+        case .absentKeyDeleted where change.version.isReadModifyWrite:
+            return context.keyEventNames.take(change.version) ?? []
+        case _ where change.version.isReadModifyWrite:
+            let mayBeUnannounced = context.now.instant < expectsNamesFrom
+            return context.keyEventNames.take(change.version) ?? (mayBeUnannounced ? [] : nil)
+        case .absentKeyDeleted: return []
+        case .deleted: return ["del"]
+        case .written(let type):
+            return KeyEventLog.names(ofSetting: type, hasExpiry: change.hasExpiry)
+        }
     }
 
     /// Keeps the changes that subscribers need.
@@ -409,11 +451,15 @@ extension PubSub {
         if batch.droppedCount > 0 {
             keyEvents.recordOverflow(in: batch.incomplete, context, replica)
         }
-        for change in batch.changes
-        where change.kind.name != nil && !TagKey.contains(change.key.bytes) {
-            if case .written = change.kind, wantedKeyEvents < .writes { continue }
-            if keyEvents.isFull, !isBacklogged { publishKeyEvents(context, replica) }
-            keyEvents.add(change, context, replica)
+        for change in batch.changes where !TagKey.contains(change.key.bytes) {
+            let age = context.now.wall - change.version.clock.wall
+            let known: [String?]? = names(of: change, context)?.map { $0 }
+            let isStale = change.isCopy && (known == nil || age > context.timeouts.operation)
+            for name in known ?? [nil] {
+                if keyEvents.isFull, !isBacklogged { publishKeyEvents(context, replica) }
+                let event = KeyEvent(key: change.key, partition: change.partition, name: name)
+                keyEvents.add(event, isStale: isStale, context, replica)
+            }
         }
     }
 
@@ -422,7 +468,7 @@ extension PubSub {
     package mutating func publishKeyEvents(_ context: NodeContext, _ replica: LocalReplica) {
         keyEvents.review(context, replica)
         for change in isBacklogged ? [] : keyEvents.takeChanges() {
-            if let name = change.kind.name {
+            if let name = change.name {
                 publishKeyEvent(for: change.key.bytes, name, context)
             }
         }
@@ -467,19 +513,6 @@ extension PubSub {
     private mutating func notify(_ payload: [UInt8], on channel: [UInt8], _ context: NodeContext) {
         let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer(context)
         publish(Publication(channel: channel, payload: payload, isLocal: isLocal), context)
-    }
-}
-
-extension KeyChange.Kind {
-    /// The Redis event name. The actual command is not known here, so a write to a collection is
-    /// reported as the command that creates that type. Nil for a change without a notification.
-    fileprivate var name: String? {
-        switch self {
-        case .removed, .absentKeyDeleted: nil
-        case .deleted: "del"
-        case .expired: "expired"
-        case .written(let type): CommandDefinition.event(forWriteOf: type)
-        }
     }
 }
 

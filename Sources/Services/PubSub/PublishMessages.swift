@@ -29,10 +29,14 @@ package struct PublishMessage: DecodablePeerMessage, WireStruct, Equatable {
 /// The end of the sender's stream of messages, and the keyspace events that its subscribers need.
 package struct PubSubStatusMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.pubSubStatus
-    package static let layout = WireLayout(Self.init, \.position, \.filter)
+    package static let layout = WireLayout(Self.init, \.position, \.filter, \.names)
 
     var position: PublicationPosition
+    /// The events that the receiver must publish to the sender.
     var filter: KeyChangeBuffer.Filter
+    /// The events that the receiver must announce for its writes. In cluster mode, the sender
+    /// needs these for its own slots although `filter` is empty.
+    var names = KeyChangeBuffer.Filter.none
 }
 
 extension KeyChangeBuffer.Filter: WireValue {}

@@ -112,7 +112,7 @@ package struct BlockedClients {
         }
         let keys = transaction.keys
         guard keys.count == 1, case .command(let command) = transaction.body,
-            command.keyPositions.count == 1,
+            command.keyPositions.count == 1, !command.popsMany,
             transaction.tracking == .none, !transaction.onlyReads
         else { return context.emit(.attempt(transaction, request)) }
         if transaction.waitsForZone { context.waitForZone(of: keys[0], beforeReplyingTo: request) }
@@ -339,6 +339,9 @@ package struct BlockedClients {
         }
         nextTimeout = context.now.instant
     }
+
+    /// Whether a blocking command has found no data, and waits for some.
+    package func isWaiting(_ request: RequestID) -> Bool { clients[request]?.line != nil }
 
     /// Repeats the failed returns of elements. Once this node has left the cluster and is about to
     /// shut down, also sends Redis Cluster clients to the masters of their keys. Runs every 100 ms.

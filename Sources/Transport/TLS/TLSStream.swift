@@ -120,6 +120,12 @@ final class TLSStream {
 
     /// Finds out why a handshake step or a read returned nothing.
     private func handleInterruption() {
+        // What the peer has sent can still be read after a write has failed.
+        if isEstablished, socket.pointee.isStarved, socket.pointee.mayHaveMoreInput,
+            SSL_want(ssl) == SSL_READING
+        {
+            return
+        }
         if socket.pointee.error != 0 {
             ERR_clear_error()
             end = .failed(socket.pointee.error)

@@ -172,6 +172,7 @@ struct NonOwnerCoordinatorTests {
         let reads = sent(.read)
         #expect(reads.map(\.header.epoch) == Array(repeating: Self.epoch + 1, count: 4))
         for read in reads { try answer(read) }
+        for read in sent(.read) { try answer(read) }
         #expect(client.proceed() == "*2\r\n$1\r\na\r\n$1\r\nb\r\n")
     }
 
@@ -268,6 +269,8 @@ struct NonOwnerCoordinatorTests {
         let reads = sent(.read)
         #expect(reads.count == 2 * keys.count, "two owners are a quorum")
         for read in reads.reversed() { try answer(read) }
+        #expect(client.proceed() == "", "a second read shows that the values belong together")
+        for read in sent(.read) { try answer(read) }
         // An array of bulk strings has the same encoding as a command.
         #expect(client.proceed() == String(decoding: TestRedisClient.command(keys), as: UTF8.self))
     }

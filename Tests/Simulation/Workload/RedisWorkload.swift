@@ -138,7 +138,9 @@ struct RedisWorkload {
         registers[register].begin(call, nil, at: call, after: earlier)
         let keys = Self.registerKeys[register]
         let purpose = RedisOperation.Purpose.register(register, call: call, nil)
-        // MGET is not atomic, so its second key is one that is never written.
+        if keys.count > 1, !call.isMultiple(of: 6) {
+            return RedisOperation(["MGET"] + keys, purpose)
+        }
         if keys.count == 1, call.isMultiple(of: 6) {
             return RedisOperation(["MGET", keys[0], Self.prefix + "absent"], purpose)
         }

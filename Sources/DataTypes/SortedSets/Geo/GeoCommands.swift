@@ -6,7 +6,8 @@ extension AtomicCommand {
     static let geoCommands: [CommandDefinition] = [
         .writes(
             "geoadd", -5, "geo",
-            "Adds members with their longitude and latitude to a geospatial index.", access: .write
+            "Adds members with their longitude and latitude to a geospatial index.",
+            traits: .wakesClients, access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
             var command = [Array("zadd".utf8)]

@@ -2,6 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineStorage
 import GrepvineTransport
 
 /// The commands of the data types (hashes, lists, sets, streams and so on). They are declared and
@@ -17,7 +18,7 @@ enum DataCommands {
         switch command.route {
         case .value: reading(.get)
         case .length: reading(.length, as: AtomicCommand(command.name))
-        case .existence: reading(.existingCount, as: AtomicCommand(command.name))
+        case .existence: readingKeys(.existingCount, as: AtomicCommand(command.name))
         case .type: reading(.type, as: AtomicCommand(command.name))
         case .expiry(let format): reading(.expiry(format), as: AtomicCommand(command.name))
         case .set: StringCommands.set
@@ -35,15 +36,46 @@ enum DataCommands {
         }
     }
 
-    /// Returns a handler that submits one read for each key argument of the command.
+    /// Returns the handler of a command that reads one key.
     ///
-    /// - Parameter command: The command for each key, unless its reply is the value.
-    static func reading(
+    /// - Parameter command: The command for the key, unless its reply is the value.
+    private static func reading(
         _ format: @autoclosure @escaping @Sendable () -> ReplyFormat,
         as command: AtomicCommand? = nil
     ) -> RESPCommandSpec.Handler {
-        submitting { _, arguments, _ in
-            PendingCommand(reading: command, format(), requestCount: arguments.count - 1)
+        submitting { _, _, _ in PendingCommand(reading: command, format()) }
+    }
+
+    /// Returns the handler of MGET or EXISTS, which see all writes of a transaction or none. The
+    /// keys are unrelated reads at a level below QUORUM, and beyond the limits of a transaction.
+    static func readingKeys(
+        _ format: @autoclosure @escaping @Sendable () -> ReplyFormat,
+        as command: AtomicCommand? = nil
+    ) -> RESPCommandSpec.Handler {
+        submitting { client, arguments, node in
+            let context = node.context
+            let count = arguments.count - 1
+            var reads = PendingCommand(reading: command, format(), requestCount: count)
+            let level = client.state.readLevel ?? context.configuration.readConsistency
+            guard count > 1, count <= context.limits.maxTransactionKeys,
+                level == .quorum || level == .all
+            else { return reads }
+            var size = 0
+            if count > SnapshotRead.maxKeys || node.replica.store.hasLargeRecords {
+                for name in arguments.dropFirst() {
+                    let key = GrepvineKey(Array(name))
+                    size += node.replica.valueLength(of: key, Partition(of: key))
+                }
+            }
+            guard size <= context.limits.maxReplySize / 2 else { return reads }
+            guard count <= SnapshotRead.maxKeys, size <= client.queue.maxBytes,
+                context.isSoleOwner
+                    || arguments.dropFirst().allSatisfy({
+                        context.isOwner(of: Slot(of: $0.bytes).partition)
+                    })
+            else { return PendingCommand(Transaction(.command(ArgumentVector(arguments)))) }
+            reads.isSnapshot = true
+            return reads
         }
     }
 
@@ -114,12 +146,11 @@ enum DataCommands {
 
     /// Runs a write of one key as an atomic command.
     static func write(_ client: RedisConnection, _ arguments: RESPArguments) -> PendingCommand {
-        guard !client.state.needsOwnVersions else {
-            let command = ArgumentVector(arguments)
-            let format = AtomicCommand(command.droppingKey()).writeFormat
-            return PendingCommand(Transaction(.command(command)), format)
-        }
         let command = AtomicCommand(droppingKeyOf: arguments)
+        guard !client.state.needsOwnVersions, !command.arguments.popsMany else {
+            let transaction = Transaction(.command(ArgumentVector(arguments)))
+            return PendingCommand(transaction, command.writeFormat)
+        }
         return PendingCommand(.atomic(command), command.writeFormat)
     }
 
@@ -151,6 +182,9 @@ enum DataCommands {
             let argv = ArgumentVector(arguments)
             var transaction = Transaction(.command(argv))
             transaction.blockTimeout = try blockingTimeout(command.blocking, argv)
+            if command.traits.contains(.namesKeys) {
+                return PendingCommand(transaction, .keyedReply)
+            }
             return PendingCommand(
                 transaction, command.usesNullArray ? .nullableArray : .commandReply)
         }

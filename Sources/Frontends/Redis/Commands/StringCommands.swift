@@ -7,7 +7,7 @@ import GrepvineTransport
 /// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.
 enum StringCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(.mget, DataCommands.reading(.values)),
+        RESPCommandSpec(.mget, DataCommands.readingKeys(.values)),
         RESPCommandSpec(.mset, setPairs),
     ]
 

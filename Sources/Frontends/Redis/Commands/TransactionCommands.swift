@@ -129,8 +129,8 @@ enum TransactionCommands {
             return client.reply(&output) { $0.appendArrayHeader(0) }
         }
         if let (key, atomicCommands) = singleKeyCommands(of: commands),
-            watched.map({ $0.keys == [key] && $0.versions[0].removalBound == nil })
-                ?? client.mayStart(on: key, node),
+            watched.map({ $0.keys == [key] && $0.versions[0].removalBound == nil }) ?? true,
+            client.mayStart(atomicCommands, on: key, isWatched: watched != nil, node),
             !client.state.needsOwnVersions || !atomicCommands.contains(where: \.mayWrite)
         {
             let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }
@@ -166,7 +166,8 @@ enum TransactionCommands {
         var reads = 0
         for command in commands {
             guard let definition = command.definition,
-                definition.isAtomic(arguments: command.count), command[1] == commands[0][1]
+                definition.isAtomic(arguments: command.count), command[1] == commands[0][1],
+                !command.popsMany
             else { return nil }
             let hasShortReply =
                 definition.stringAccess != .value && definition.traits.contains(.fast)
