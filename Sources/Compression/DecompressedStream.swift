@@ -9,6 +9,26 @@ package enum CompressionFormat: Hashable, Sendable {
     case lz4Block(size: Int)
 }
 
+/// The frames without content that zstd and LZ4 allow before, between and after the others.
+package enum SkippableFrame {
+    private static let headerSize = 8
+
+    /// The 16 magic numbers that both formats reserve, in the order of their bytes.
+    package static let magics: [[UInt8]] = (0x50...0x5f).map { [$0, 0x2a, 0x4d, 0x18] }
+
+    /// Returns the offset after the complete skippable frames that begin at `start`.
+    package static func end(in bytes: UnsafeRawBufferPointer, from start: Int) -> Int {
+        var offset = start
+        while bytes.count - offset >= headerSize {
+            let header = bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian
+            let end = offset + headerSize + Int(header >> 32)
+            guard header & 0xffff_fff0 == 0x184d_2a50, end <= bytes.count else { break }
+            offset = end
+        }
+        return offset
+    }
+}
+
 /// The result of decompressing one stream from the start of some untrusted bytes.
 package struct DecompressedStream {
     /// The reason why decompression ended.
@@ -18,7 +38,7 @@ package struct DecompressedStream {
 
     /// The output up to that point.
     package private(set) var output: [UInt8] = []
-    /// The number of input bytes that were read.
+    /// The number of input bytes that were read, with the skippable frames after the stream.
     package private(set) var consumed = 0
     package private(set) var end = End.corrupt
 
@@ -37,6 +57,9 @@ package struct DecompressedStream {
         case .zstd: decodeZstd(input, limit)
         case .lz4Frame: decodeLZ4Frame(input, limit)
         case .lz4Block(let size): decodeLZ4Block(input, size: size, limit)
+        }
+        if end == .complete, format == .zstd || format == .lz4Frame {
+            consumed = SkippableFrame.end(in: input, from: consumed)
         }
     }
 

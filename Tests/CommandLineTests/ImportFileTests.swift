@@ -105,7 +105,10 @@ struct ImportFileTests {
 
     @Test(
         "a stream decodes every gzip member or zstd frame, and fails if the last one is truncated",
-        arguments: ["1f8b0800000000000003abaee5020006b0a1dd03000000", "28b52ffd00681900007b7d0a"])
+        arguments: [
+            "1f8b0800000000000003abaee5020006b0a1dd03000000", "28b52ffd00681900007b7d0a",
+            "5e2a4d1801000000ff28b52ffd00681900007b7d0a",
+        ])
     func compressed(_ hexadecimal: String) throws {
         let directory = try ImportDirectory()
         let member = try #require([UInt8](hexadecimal: hexadecimal))
@@ -113,6 +116,8 @@ struct ImportFileTests {
         #expect(try readAll(&whole) == Array("{}\n{}\n".utf8))
         var cut = StreamReader(try ImportInput(directory.write(member.dropLast())))
         #expect(throws: CommandError.self) { try readAll(&cut) }
+        var text = StreamReader(try ImportInput(directory.write(Array("P*M".utf8))))
+        #expect(try readAll(&text) == Array("P*M".utf8))
         var tiny = StreamReader(try ImportInput(directory.write([0x1f])))
         #expect(try readAll(&tiny) == [0x1f])
     }

@@ -158,6 +158,23 @@ struct DecodingTests {
         #expect(try Self.hit("ada@", in: value)?.encodings == [.gzip, .damaged])
     }
 
+    @Test(
+        "frames are joined across the skippable frames before, between and after them",
+        arguments: [ValueEncoding.zstd, .lz4Frame], [0, 4, 5000])
+    func skippableFrames(_ encoding: ValueEncoding, size: Int) throws {
+        // The content looks like a stream, and is none of the value's.
+        let content = (encoding.encode("other") + [UInt8](repeating: 0x61, count: size)).prefix(
+            size)
+        let header: [UInt8] = [0x5e, 0x2a, 0x4d, 0x18, UInt8(size & 255), UInt8(size >> 8), 0, 0]
+        let skippable = header + Array(content)
+        let frames = [encoding.encode("to ada@exa"), encoding.encode("mple.org")]
+        let parts: [[UInt8]] = [skippable, frames[0], skippable, skippable, frames[1], skippable]
+        let value = Array(parts.joined())
+        let decoded = value.withUnsafeBytes { DecodedValue($0) }
+        #expect(String(decoding: decoded.text, as: UTF8.self) == "to ada@example.org")
+        #expect(try Self.hit("ada@example", in: value)?.matchingLines == 1)
+    }
+
     @Test("text beside a stream follows the stream's content, and has all layers to itself")
     func surroundings() {
         let note = String(repeating: " note", count: 30) + " of some length "

@@ -10,6 +10,8 @@ struct StreamHeader {
     let encoding: GrepEncodings
     /// About how many bits of random data have to coincide to give this header.
     private let bits: Int
+    /// The size of the skippable frames with which a value begins, and which end at `offset`.
+    private(set) var skipped = 0
 
     /// The number of bytes that a library's own header may take.
     static let window = 4096
@@ -19,6 +21,7 @@ struct StreamHeader {
         // No stream is shorter than eight bytes.
         let end = min(range.upperBound, bytes.count - 7)
         var index = range.lowerBound
+        if index == 0, let header = unsafe afterSkippableFrames(in: bytes) { return header }
         // A header is within 32 bytes of one that is not printable.
         let last = min(end + 32, bytes.count - 16)
         while index <= last, unsafe grepvine_lanes_between(bytes.address(index), 32, 126) == 0xffff
@@ -42,6 +45,17 @@ struct StreamHeader {
             index += 16
         }
         return nil
+    }
+
+    private static func afterSkippableFrames(in bytes: UnsafeRawBufferPointer) -> StreamHeader? {
+        guard bytes.count >= 16, unsafe bytes[3] == 0x18 else { return nil }
+        let offset = unsafe SkippableFrame.end(in: bytes, from: 0)
+        guard offset > 0, offset + 8 <= bytes.count,
+            var header = unsafe Self.header(in: bytes, at: offset),
+            header.format == .zstd || header.format == .lz4Frame
+        else { return nil }
+        header.skipped = offset
+        return header
     }
 
     @inline(never)

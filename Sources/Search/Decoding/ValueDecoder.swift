@@ -81,7 +81,7 @@ struct ValueDecoder {
         var window = 0..<StreamHeader.window
         while let header = unsafe StreamHeader.first(in: bytes, window) {
             guard let payload = unsafe decompress(header, in: bytes) else {
-                window = header.offset + 1..<window.upperBound
+                window = min(header.offset + 1, window.upperBound)..<window.upperBound
                 continue
             }
             guard allows(depth) else { break }
@@ -160,7 +160,7 @@ struct ValueDecoder {
             failures.insert(stream.end == .limitReached ? .oversized : .damaged)
             if stream.output.isEmpty { return nil }
         }
-        let range = header.offset..<header.offset + max(1, stream.consumed)
+        let range = header.offset - header.skipped..<header.offset + max(1, stream.consumed)
         return Payload(range: range, content: stream.output, encodings: header.encoding)
     }
 }

@@ -95,6 +95,8 @@ struct HTTPBodyTests {
         arguments: [
             ("deflate", "789ccb48cdc9c90700062c0215", true), ("deflate", "cb48cdc9c90700", true),
             ("zstd", "28b52ffd006829000068656c6c6f", true),
+            ("zstd", "502a4d1801000000ff28b52ffd006829000068656c6c6f5f2a4d1800000000", true),
+            ("zstd", "28b52ffd00681100006865502a4d180000000028b52ffd00681900006c6c6f", true),
             ("zstd", "28b52ffd007029000068656c6c6f", false),
         ])
     func codings(_ coding: String, _ hexadecimal: String, _ isValid: Bool) throws {

@@ -2,9 +2,9 @@ import GrepvineCompression
 
 /// A reader of an input from start to end, which decodes it if it begins like gzip or zstd data.
 struct StreamReader: ImportSource {
-    private static let codings: [[UInt8]: StreamDecoder.Coding] = [
-        [0x1f, 0x8b]: .gzip, [0x28, 0xb5]: .zstd,
-    ]
+    private static let codings: [(magic: [UInt8], coding: StreamDecoder.Coding)] =
+        [(magic: [0x1f, 0x8b], coding: .gzip), (magic: [0x28, 0xb5], coding: .zstd)]
+        + SkippableFrame.magics.map { (magic: $0, coding: StreamDecoder.Coding.zstd) }
 
     private let input: ImportInput
     private var isDecided = false
@@ -14,7 +14,11 @@ struct StreamReader: ImportSource {
 
     init(_ input: ImportInput) { self.input = input }
 
-    static func isCompressed(_ head: [UInt8]) -> Bool { codings[Array(head.prefix(2))] != nil }
+    static func isCompressed(_ head: [UInt8]) -> Bool { coding(of: head[...]) != nil }
+
+    private static func coding(of head: ArraySlice<UInt8>) -> StreamDecoder.Coding? {
+        codings.first { head.starts(with: $0.magic) }?.coding
+    }
 
     mutating func read() throws(CommandError) -> ArraySlice<UInt8>? {
         while true {
@@ -32,8 +36,10 @@ struct StreamReader: ImportSource {
     /// Returns at least one byte, or nil if more input is needed.
     private mutating func takeBuffered() throws(CommandError) -> ArraySlice<UInt8>? {
         if !isDecided {
-            guard buffered.count >= 2 else { return nil }
-            decoder = Self.codings[Array(buffered.prefix(2))].map { StreamDecoder($0) }
+            let head = buffered
+            decoder = Self.coding(of: head).map { StreamDecoder($0) }
+            guard decoder != nil || !Self.codings.contains(where: { $0.magic.starts(with: head) })
+            else { return nil }
             isDecided = true
         }
         guard let decoder else {
