@@ -18,6 +18,8 @@ struct SourceState: Hashable, Sendable {
     private var movingSlots = 0
     private let isDetached: Bool
     private let isLoading: Bool
+    /// Whether INFO counts only the server's share of the keys, as that of a Grepvine node does.
+    private let countsShare: Bool
 
     init(info: String) {
         var fields: [Substring: Substring] = [:]
@@ -30,6 +32,7 @@ struct SourceState: Hashable, Sendable {
         isReplica = fields["role"] == "slave" || fields["role"] == "replica"
         isDetached = fields["master_link_status"] == "down"
         isLoading = fields["loading"] == "1"
+        countsShare = fields["server_name"] == "grepvine"
         let major = fields["redis_version"].flatMap { Int($0.prefix { $0 != "." }) }
         hasAbsoluteExpiry = major ?? 7 >= 7
         for (name, value) in fields where name.hasPrefix("db") && value.hasPrefix("keys=") {
@@ -52,6 +55,21 @@ struct SourceState: Hashable, Sendable {
         let nodes = try connection.ask("CLUSTER", "NODES")
         guard case .bulk = nodes, let text = nodes.text, readOwnLine(of: text) else {
             throw SourceError(reply: nodes, to: "CLUSTER NODES")
+        }
+    }
+
+    /// Asks each database for its size if INFO may have left some out. One that gives no answer is
+    /// kept, so that its scan copies it or fails.
+    mutating func completeKeyCounts(_ connection: SourceConnection) throws(SourceError) {
+        guard countsShare else { return }
+        for database in 0..<DatabaseKeyPrefix.count {
+            guard try connection.ask("SELECT", "\(database)") == .simple("OK"),
+                case .integer(let size) = try connection.ask("DBSIZE")
+            else {
+                keyCounts[database] = keyCounts[database] ?? 0
+                continue
+            }
+            if size > 0 { keyCounts[database] = Int(UInt32(clamping: size)) }
         }
     }
 

@@ -65,7 +65,8 @@ struct SourceSurvey: Sendable {
     private mutating func add(_ address: GrepvineAddress, _ connection: SourceConnection)
         throws(SourceError)
     {
-        let state = try SourceState(of: connection)
+        var state = try SourceState(of: connection)
+        try state.completeKeyCounts(connection)
         let functions = try connection.ask("FUNCTION", "LIST")
         if functions.errorText?.hasPrefix("NOPERM") == true { hasUnknownLibraries = true }
         for library in functions.elements ?? [] {
