@@ -79,6 +79,9 @@ package final class ChangeJournal {
     package private(set) var oldestTime: GrepvineTime
     /// The version of the highest flush, which may have been trimmed.
     package private(set) var flushedUpTo = GrepvineVersion.zero
+    /// The partitions in which a placeholder got no entry. It may have replaced a delete that this
+    /// store has never had.
+    package private(set) var omittedPlaceholders = PartitionSet()
 
     private var blocks: [Block] = []
     /// The index of the block that was read last.
@@ -126,7 +129,9 @@ package final class ChangeJournal {
     func record(_ source: RecordWriter.Source, _ hash: KeyHash, replacing stored: RecordView?) {
         // A placeholder is a change only where it removes a value (rule F6).
         if source.kind == .tombstone, source.expiry == nil, source.version.isComputeBallot {
-            guard let stored, !stored.isTombstone else { return }
+            guard let stored, !stored.isTombstone else {
+                return omittedPlaceholders.insert(hash.partition)
+            }
             if stored.isExpired(at: source.version.clock.wall) {
                 return recordExpiry(of: stored, hash)
             }

@@ -180,7 +180,7 @@ package struct JournalBatchMessage: DecodablePeerMessage, Equatable {
 /// Trimming is not taken into account.
 struct JournalCoverage: Equatable {
     struct Interval: Equatable, WireStruct {
-        static let layout = WireLayout(Self.init, \.floor, \.takeover, \.end)
+        static let layout = WireLayout(Self.init, \.floor, \.takeover, \.end, \.omitsPlaceholders)
 
         /// The moment at which a move made the node an owner.
         struct Takeover: Equatable, WireStruct {
@@ -209,6 +209,8 @@ struct JournalCoverage: Equatable {
         var takeover: Takeover?
         /// Nil while the node is an owner.
         var end: End?
+        /// Whether the journal has left out a placeholder, and with it perhaps a delete (rule F6).
+        var omitsPlaceholders = false
     }
 
     /// The time of the last change. Each change increases it.

@@ -3,6 +3,7 @@ package import GrepvineEngine
 import GrepvineQueries
 import GrepvineReplication
 import GrepvineServices
+import GrepvineStorage
 
 /// Counts of a node's in-flight work. All drop to zero when clients are idle and peers are
 /// responsive.
@@ -39,6 +40,10 @@ package struct PendingWorkCounts: Hashable, Sendable {
 
 /// The state of a node's components, for the checks and the tests.
 extension Node {
+    var hasOmittedPlaceholders: Bool {
+        replica.keyChanges.journal?.omittedPlaceholders.isEmpty == false
+    }
+
     /// The members whose journals a stream of changes has read without a hole since its reader's
     /// start.
     func unbrokenSources(ofStream id: UInt64) -> [NodeID] {

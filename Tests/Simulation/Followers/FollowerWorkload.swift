@@ -315,10 +315,15 @@ extension FollowerWorkload {
         let steps = simulator.plan.topologyScript?.steps ?? []
         let maxCauses = steps.contains { $0.abortPercent != nil || $0 == .replace } ? 2 : 1
         let lostByMoves = min(steps.count, maxCauses, causes.count { $0 })
+        // A journal that has left out a placeholder does not stand for the rest of a quorum (F6).
+        let hasPlaceholders = simulator.machines.contains {
+            $0.process?.node.hasOmittedPlaceholders == true
+        }
+        let fewestLost = hasPlaceholders ? fewestOwners / 2 + 1 : fewestOwners
         let isPossible =
             switch gap.reason {
             case .trimmed: simulator.plan.journalMemory != nil
-            case .lost: lacking.count + lostByMoves >= fewestOwners
+            case .lost: lacking.count + lostByMoves >= fewestLost
             // The stream itself searches existing keys, and documents that have moved.
             case .unsearched:
                 connection.isExposedToFaults

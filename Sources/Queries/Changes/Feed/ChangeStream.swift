@@ -616,6 +616,13 @@ extension ChangeStream {
                 lost += 1
             }
         }
+        for partition in availability.contains(.pending) ? [] : inDoubt(in: topology, readable) {
+            if awaitsCompleteJournal(of: partition, false, in: topology, context), !wasTrimmed {
+                missing.insert(partition)
+            } else {
+                lost += 1
+            }
+        }
         review.missingPartitions = missing.count
         if lost > 0 {
             // A gap stands for all earlier changes, so no journal has left out anything since.
@@ -645,6 +652,14 @@ extension ChangeStream {
                 guard let interval = source.completeInterval(of: partition) else { return false }
                 return interval.end.map(source.hasPassed) != true
             }
+        }
+    }
+
+    /// Returns the partitions whose complete journals may lack a delete behind a placeholder.
+    private func inDoubt(in topology: Topology, _ readable: [FeedSource]) -> [Partition] {
+        let rule = CompletenessRule(sources: readable)
+        return PartitionSet(readable.flatMap(\.unproven)).elements.filter {
+            rule.mayHideDelete(in: $0, intersection: topology.quorumIntersection(of: $0))
         }
     }
 

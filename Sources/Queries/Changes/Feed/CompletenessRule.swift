@@ -29,8 +29,13 @@ struct CompletenessRule {
             guard let complete = other.completeInterval(of: partition),
                 complete.end.map(other.hasPassed) ?? other.hasPassedProbe
             else { continue }
-            // The other node has had every record that the node held after its hole.
-            if evidence?.matches[other.node]?.contains(partition) == true { return true }
+            // The other node has had every record that the node held after its hole. Equal
+            // placeholders do not show that it has had the deletes before them.
+            if evidence?.matches[other.node]?.contains(partition) == true,
+                !complete.omitsPlaceholders
+            {
+                return true
+            }
             if let end = complete.end {
                 // No owner gives up a partition before its latest new owner has taken over.
                 if let takeover, end.epoch >= takeover.epoch { former += 1 }
@@ -42,5 +47,29 @@ struct CompletenessRule {
         // or until a handover has ended its epoch.
         guard former > 0 || evidence?.settled.contains(partition) == true else { return false }
         return current + former >= takeover?.intersection ?? intersection
+    }
+
+    /// Whether a delete may have been only in journals with holes, while the complete ones have
+    /// left out the placeholder that replaced it (rule F6). No evidence can close such holes.
+    func mayHideDelete(in partition: Partition, intersection: Int) -> Bool {
+        let complete = sources.compactMap { $0.completeInterval(of: partition) }
+        let current = complete.filter { $0.end == nil }
+        guard (1..<intersection).contains(current.count), current.allSatisfy(\.omitsPlaceholders)
+        else { return false }
+        var owners = 0
+        for source in sources {
+            guard let interval = source.coverage?[partition], interval.end == nil else { continue }
+            owners += 1
+            // A handover is under way, for which the former owners count too.
+            if let takeover = interval.takeover, let progress = source.progress,
+                progress.unproven.contains(partition), interval.floor > progress.enteredAt,
+                complete.count(where: { $0.end?.epoch ?? .max >= takeover.epoch })
+                    >= takeover.intersection
+            {
+                return false
+            }
+        }
+        // With fewer owners, the partition would still be in doubt after the gap.
+        return owners >= intersection
     }
 }

@@ -73,7 +73,8 @@ package struct ActiveJournal {
             if recording.end != nil || current.contains(partition) {
                 interval = .init(
                     floor: recording.floor ?? version, takeover: recording.takeover,
-                    end: recording.end)
+                    end: recording.end,
+                    omitsPlaceholders: entries.omittedPlaceholders.contains(partition))
             } else {
                 recording.takeover = nil
             }

@@ -76,6 +76,49 @@ struct FeedPlaceholderTests {
         #expect(resumed.lines == [removal == .expiry ? "expire k" : "delete k"])
     }
 
+    @Test(
+        "a delete is not lost in silence with the journals of the only owners that had it", .long,
+        arguments: [false, true])
+    func hiddenDelete(learnsAfterRestarts: Bool) throws {
+        let feed = FeedCluster()
+        let first = feed.open()
+        feed.disconnect(2)
+        feed.set("k", "1")
+        feed.run()
+        #expect(first.lines == ["set k"])
+        let cursor = feed.close(first)
+        feed.request(.delete("k", .quorum))
+        try feed.beginComputation()
+        func repair() {
+            feed.reconnect(2)
+            feed.request(.get("k", .all))
+            feed.run(for: .seconds(1))
+        }
+        // Hints would bring the value or the delete.
+        feed.nodes[0].node.handoff = HintedHandoff(seed: 1)
+        if !learnsAfterRestarts { repair() }
+        for node in 0..<2 { feed.restart(node) }
+        if learnsAfterRestarts { repair() }
+        #expect(feed.version(on: 2) == feed.version(on: 0))
+        let resumed = feed.open(.cursor(cursor))
+        feed.run(for: .seconds(3))
+        #expect(resumed.lines == ["gap lost"])
+    }
+
+    @Test("placeholders cause no gap in a rolling restart", .long)
+    func rollingRestart() throws {
+        let feed = FeedCluster()
+        var reader = feed.open()
+        for node in 0..<3 {
+            try feed.beginComputation()
+            let cursor = feed.close(reader)
+            feed.restart(node)
+            reader = feed.open(.cursor(cursor))
+            feed.run(for: .seconds(6))
+            #expect(reader.lines.isEmpty && reader.isCaughtUp)
+        }
+    }
+
     @Test("a placeholder that removes a value from only one replica is a delete")
     func minority() throws {
         let feed = FeedCluster()
