@@ -99,6 +99,7 @@ package struct ChangeJSONLinesEncoder {
                     json.member("reason", gap.reason.rawValue)
                     json.member("partitions", gap.partitions)
                 })
+        case .move: break
         case .endOfExisting: buffer.append(JSONWriter.record("end_of_existing") { _ in })
         }
     }

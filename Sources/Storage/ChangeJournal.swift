@@ -18,6 +18,8 @@ package final class ChangeJournal {
         case expire
         /// FLUSHALL up to the version. The key is empty.
         case flush
+        /// A `KeyMove`, whose destination is the key. It is no state of that key.
+        case move
     }
 
     /// A view of one entry, valid until the next append.
@@ -38,6 +40,15 @@ package final class ChangeJournal {
         package var expiry: GrepvineTime? {
             slot.pointee.expiry.milliseconds == 0 ? nil : slot.pointee.expiry
         }
+
+        /// The content of an entry of the kind `move`, whose source is in `hash` and `expiry`.
+        package var move: KeyMove {
+            let clock = UInt64(bitPattern: slot.pointee.expiry.milliseconds)
+            return KeyMove(
+                source: hash.bits, sourceClock: HybridTimestamp(rawValue: clock),
+                destination: GrepvineKey(Array(key)), version: version,
+                wasAbsent: slot.pointee.wasAbsent)
+        }
     }
 
     fileprivate struct Slot {
@@ -52,6 +63,7 @@ package final class ChangeJournal {
         let kind: Kind
         let contentType: GrepvineContentType
         let isRuledOut: Bool
+        var wasAbsent = false
     }
 
     private struct Block {
@@ -191,6 +203,14 @@ package final class ChangeJournal {
         append(.flush, UnsafeRawBufferPointer(start: nil, count: 0), KeyHash(bits: 0), version)
     }
 
+    package func append(_ move: KeyMove) {
+        let clock = GrepvineTime(milliseconds: Int64(bitPattern: move.sourceClock.rawValue))
+        move.destination.bytes.withUnsafeBytes {
+            append(.move, $0, KeyHash(bits: move.source), move.version, expiry: clock)
+        }
+        self[head - 1].slot.pointee.wasAbsent = move.wasAbsent
+    }
+
     /// Starts a block, and trims the oldest ones until it fits.
     @inline(never)
     private func addBlock(fitting entrySize: Int) {
@@ -267,7 +287,7 @@ extension ChangeJournal {
         if buckets.isEmpty { buckets = Array(repeating: 0, count: bucketCount) }
         for offset in start..<head - count {
             let entry = self[offset]
-            guard entry.kind != .flush else { continue }
+            guard entry.kind != .flush, entry.kind != .move else { continue }
             let bucket = bucket(of: entry.hash)
             if buckets[bucket] > oldest {
                 entry.slot.pointee.link = UInt32(offset + 1 - buckets[bucket])

@@ -67,7 +67,7 @@ struct Feed<Update: Hashable & Sendable>: AsyncSequence, Sendable {
                 case .gap(let gap):
                     return .gap(partitions: gap.partitions, reason: gap.reason.rawValue)
                 case .endOfExisting: return .endOfExisting
-                case .change, .hit:
+                case .change, .hit, .move:
                     guard let value = update(event) else {
                         throw GrepvineError.unexpectedResponse
                     }

@@ -92,7 +92,7 @@ struct FeedProgress {
         case .flush(let version):
             defer { lastFlush = max(lastFlush, version) }
             return version > lastFlush
-        case .gap: return true
+        case .move, .gap: return true
         case .endOfExisting:
             phase = .following
             listed = []
@@ -119,7 +119,7 @@ extension ChangeEvent {
     package var isUpdate: Bool {
         switch self {
         case .change, .hit: true
-        case .flush, .gap, .endOfExisting: false
+        case .flush, .move, .gap, .endOfExisting: false
         }
     }
 }

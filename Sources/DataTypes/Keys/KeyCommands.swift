@@ -66,6 +66,7 @@ extension TransactionContext {
                 return .flag(false)
             }
             try transaction.set(source, to: nil)
+            transaction.noteMove(from: source, to: target)
             return .flag(true)
         },
     ]
@@ -109,5 +110,6 @@ extension TransactionContext {
         guard value != nil else { throw noSuchKey }
         try transaction.set(try arguments.copy(1), to: nil)
         try transaction.set(try arguments.copy(2), to: value, isCopy: true)
+        transaction.noteMove(from: try arguments.copy(1), to: try arguments.copy(2))
     }
 }

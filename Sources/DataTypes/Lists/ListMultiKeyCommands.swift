@@ -83,6 +83,7 @@ extension TransactionContext {
             let reply = transaction.perform([Array(pop.utf8), source])
             guard case .bytes(let element) = reply else { return reply }
             try transaction.add(moved: element, to: target, with: push)
+            transaction.noteMove(from: source, to: target)
             return reply
         }
     }

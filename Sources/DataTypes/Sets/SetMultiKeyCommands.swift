@@ -72,6 +72,7 @@ extension TransactionContext {
                 let reply = transaction.perform([Array("srem".utf8), source, member])
                 guard reply == .integer(1) else { return reply }
                 try transaction.add(moved: member, to: try arguments.copy(2), with: "sadd")
+                transaction.noteMove(from: try arguments.copy(1), to: try arguments.copy(2))
                 return reply
             }
         ] + setOperations

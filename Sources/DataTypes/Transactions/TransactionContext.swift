@@ -37,6 +37,12 @@ package struct TransactionContext: Sendable {
         fileprivate var savepoint = 0
     }
 
+    /// The keys between which a command has moved a value or an element.
+    package struct Move: Hashable, Sendable {
+        package let source: GrepvineKey
+        package let destination: GrepvineKey
+    }
+
     /// A state to which the transaction returns if a script or a multi-key command fails.
     package struct Savepoint {
         fileprivate let outer: Int
@@ -60,6 +66,8 @@ package struct TransactionContext: Sendable {
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
     package var receivers: [[UInt8]: Int] = [:]
     package var meter = RunMeter()
+    /// The moves that a concurrent export must follow. Those that were undone do it no harm.
+    package private(set) var moves: [Move] = []
     /// The number of elements that a multi-key command may process.
     package var maxInputCount = 1 << 20
     /// The command to use for retries of a blocking command, if it differs from the original.
@@ -168,6 +176,11 @@ package struct TransactionContext: Sendable {
     /// Counts a reply for the client. See `RunMeter.keep`.
     package mutating func keep(_ reply: CommandReply) -> CommandReply {
         meter.keep(reply, limit: context.maxReplySize)
+    }
+
+    mutating func noteMove(from source: [UInt8], to destination: [UInt8]) {
+        let move = Move(source: GrepvineKey(source), destination: GrepvineKey(destination))
+        if source != destination, move != moves.last { moves.append(move) }
     }
 
     // MARK: Savepoints

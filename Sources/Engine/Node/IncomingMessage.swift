@@ -3,6 +3,7 @@ import GrepvineGossip
 import GrepvineQueries
 import GrepvineReplication
 import GrepvineServices
+import GrepvineStorage
 import GrepvineTransport
 
 /// A message from a peer or from this node, and the table of the components that handle each kind.
@@ -237,6 +238,9 @@ struct IncomingMessage {
         case .journalActivation:
             node.journalService.activate(
                 for: try decode(JournalActivationMessage.self).remaining, context, replica)
+        case .journalMoves:
+            let message = try decode(JournalMovesMessage.self)
+            for move in message.moves { replica.keyChanges.journal?.append(move) }
         case .journalProbe: try deliverJournalProbe(to: node)
         case .journalProbeReply:
             let message = try decode(JournalProbeReply.self)

@@ -23,7 +23,8 @@ struct JournalPosition: Hashable, WireStruct {
 
 /// The selection of entries that a subscription returns. Every subscription returns flushes.
 struct ChangeFilter: Hashable, WireStruct {
-    static let layout = WireLayout(Self.init, \.prefix, \.scope, \.includesExpiries, \.grep)
+    static let layout = WireLayout(
+        Self.init, \.prefix, \.scope, \.includesExpiries, \.grep, \.selectsMoves)
 
     /// Selects the stored keys that begin with these bytes.
     var prefix: [UInt8] = []
@@ -32,6 +33,8 @@ struct ChangeFilter: Hashable, WireStruct {
     var includesExpiries = false
     /// The query of a followed grep, without a restriction. The owner applies `scope` to it.
     var grep: GrepQuery?
+    /// Whether moves are selected, by their destinations, in place of changes.
+    var selectsMoves = false
 }
 
 extension ChangeFilter {
@@ -40,7 +43,8 @@ extension ChangeFilter {
         self.init(
             prefix: query.grep?.keyPrefix ?? query.prefix,
             scope: (query.restriction ?? query.grep?.restriction)?.scope,
-            includesExpiries: query.includesExpiries && query.grep == nil, grep: query.grep)
+            includesExpiries: query.includesExpiries && query.grep == nil, grep: query.grep,
+            selectsMoves: query.selectsMoves && query.grep == nil)
         grep?.restriction = nil
     }
 }
@@ -148,6 +152,7 @@ package struct JournalBatchMessage: DecodablePeerMessage, Equatable {
             case unsearched(GrepvineKey, GrepvineVersion)
             /// FLUSHALL removed all versions up to this one. Each owner reports the same version.
             case flush(GrepvineVersion)
+            case move(KeyMove)
         }
 
         /// The offset at which a reader continues after this entry.
@@ -335,6 +340,7 @@ extension JournalBatchMessage: WireValue {
                 if hits.isEmpty { hits = hit.list } else { hits.append(0, of: hit.list) }
             case .unsearched(let key, let version): body.write(case: 2, key, version)
             case .flush(let version): body.write(case: 3, version)
+            case .move(let move): body.write(case: 4, move)
             }
             body.write(entry.next)
         }
@@ -358,6 +364,7 @@ extension JournalBatchMessage: WireValue {
                 case 1: .flush(.zero)
                 case 2: try .unsearched(body.read(), body.read())
                 case 3: try .flush(body.read())
+                case 4: try .move(body.read())
                 default: throw MalformedMessage()
                 }
             batch.entries.append(Entry(next: try body.read(), content: content))

@@ -120,6 +120,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Requests the end of an owner's journal, and the evidence that can make it complete.
     case journalProbe = 118
     case journalProbeReply = 119
+    /// The moves between keys that a transaction is about to write, for the receiver's journal.
+    case journalMoves = 135
     /// Requests one of the reports that make up the status of a member.
     case statusQuery = 110
     case statusReply = 111

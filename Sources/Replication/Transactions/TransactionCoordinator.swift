@@ -377,6 +377,7 @@ package struct TransactionCoordinator: ~Copyable {
                 execution.writes
                 ?? TransactionWrites(
                     execution.changes, of: run.attempt, chunkSize: context.limits.chunkSize)
+            run.attempt.announce(execution.moves, context, replica)
             return beginWriting(.init(writes), of: run, context, replica)
         }
         // A blocking command that has found nothing is woken by any change after its reads.

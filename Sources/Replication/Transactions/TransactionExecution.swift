@@ -170,6 +170,7 @@ package struct TransactionExecution: Sendable {
     let meter: RunMeter
     let messages: [(channel: [UInt8], payload: [UInt8])]
     let rewrittenCommand: ArgumentVector?
+    let moves: [TransactionContext.Move]
     /// The size of the chunks that the run took from the local replica.
     let chunkBytes: Int
     /// The distinct keys and chunks to read before the next run. The chunks come last.
@@ -197,6 +198,7 @@ package struct TransactionExecution: Sendable {
         meter = ended.context.meter
         messages = ended.context.messages
         rewrittenCommand = ended.context.rewrittenCommand
+        moves = ended.context.moves
         chunkBytes = ended.chunkBytes
         neededKeys = assumedKeys
         for key in assumedKeys { assumedPartitions.insert(Partition(of: key)) }

@@ -50,7 +50,7 @@ struct ChangePrinter: FeedPrinter {
             }
             bytes.append(.lineFeed)
         case .flush(let version): bytes += "flush\t\(version)\n".utf8
-        case .hit, .gap, .endOfExisting: break
+        case .hit, .move, .gap, .endOfExisting: break
         }
     }
 

@@ -219,6 +219,7 @@ extension FollowerWorkload {
                 check(hit.decoded(), for: follower)
                 record(.init(key: hit.key, version: hit.version, kind: .set), on: connection)
             case .flush(let version): follower.copy.flush(upTo: version)
+            case .move: reportViolation(by: follower, "got a move that it has not asked for")
             case .endOfExisting:
                 if !connection.isListing { reportViolation(by: follower, "got a surplus end") }
                 connection.isListing = false
@@ -343,6 +344,7 @@ extension FollowerWorkload {
                 + (change.expiry.map { " until \($0.milliseconds)" } ?? "")
         case .hit(let hit): "hit \(hit.key) \(hit.version)"
         case .flush(let version): "flush \(version)"
+        case .move(let move): "move to \(move.destination)"
         case .gap(let gap): "gap: \(gap.reason) in \(gap.partitions) partitions"
         case .endOfExisting: "end of the existing keys"
         }

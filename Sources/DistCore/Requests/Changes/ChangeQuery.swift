@@ -15,6 +15,8 @@ package struct ChangeQuery: Hashable, Sendable {
     package var prefix: [UInt8] = []
     package var includesValues = false
     package var includesExpiries = false
+    /// Whether the stream has the moves to the selected keys instead of their changes.
+    package var selectsMoves = false
     /// The query of a followed grep, whose stream has hits instead of changes.
     package var grep: GrepQuery?
     /// The maximum number of changes or hits in a batch.
@@ -35,6 +37,8 @@ package enum ChangeEvent: Hashable, Sendable {
     case hit(PackedHit)
     /// FLUSHALL removed every key whose version is at most this one.
     case flush(GrepvineVersion)
+    /// A move, once from each journal that has it.
+    case move(KeyMove)
     case gap(FeedGap)
     /// The end of the existing keys or matches of a stream that began with them.
     case endOfExisting

@@ -115,7 +115,7 @@ struct MCPChanges: MCPToolRun {
         case .gap(let gap): Item(kind: "gap", gap: gap)
         case .hit(let hit):
             Item(kind: "set", key: MCPKeyText.encoded(hit.key.bytes), version: hit.version)
-        case .endOfExisting: nil
+        case .move, .endOfExisting: nil
         }
     }
 

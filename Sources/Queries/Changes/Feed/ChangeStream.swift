@@ -406,6 +406,7 @@ extension ChangeStream {
     private func emit(_ event: ChangeEvent, _ context: NodeContext) {
         switch event {
         case .change, .hit: break
+        case .move(let move): outputBytes += move.size
         case .gap(let gap): context.metrics.feed.gaps[gap.reason, default: 0] += 1
         case .endOfExisting: hasCursor = true
         case .flush(let version):

@@ -36,6 +36,7 @@ struct FeedQueue {
     mutating func append(_ content: Item.Content, from node: NodeID? = nil, place: UInt64? = nil) {
         var item = Item(content: content, source: node, place: place)
         if case .candidate(let candidate) = content { item.bytes = Self.itemSize + candidate.size }
+        if case .event(.move(let move)) = content { item.bytes = Self.itemSize + move.size }
         bytes += item.bytes
         items.append(item)
     }
@@ -95,6 +96,7 @@ extension FeedQueue.Item.Content {
         case .change(let key, let state): self = .candidate(FeedCandidate(key, state, from: node))
         case .hit(let hit): self = .candidate(FeedCandidate(hit, from: node))
         case .flush(let version): self = .event(.flush(version))
+        case .move(let move): self = .event(.move(move))
         case .unsearched(let key, let version):
             let state = ChangedState(version: version, kind: .set)
             self = .candidate(FeedCandidate(key, state, from: node, isUnsearched: true))

@@ -152,9 +152,13 @@ struct ChangeRouter {
             }
             if entry.kind == .flush {
                 entries.append(.init(.flush(entry.version), of: entry))
-            } else if journal.isCurrent(entry, stored: replica.store.find(entry.key, entry.hash)) {
+            } else if entry.kind == .move
+                || journal.isCurrent(entry, stored: replica.store.find(entry.key, entry.hash))
+            {
                 let change = JournalBatchMessage.Entry(
-                    .change(GrepvineKey(Array(entry.key)), ChangedState(entry)), of: entry)
+                    entry.kind == .move
+                        ? .move(entry.move)
+                        : .change(GrepvineKey(Array(entry.key)), ChangedState(entry)), of: entry)
                 guard bytes + change.encodedSize <= subscription.creditBytes else {
                     reader.queue.insert(entry.offset, at: reader.queue.startIndex)
                     reader.nextBytes = change.encodedSize

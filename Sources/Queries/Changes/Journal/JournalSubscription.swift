@@ -96,6 +96,7 @@ package final class JournalSubscription {
 extension ChangeFilter {
     func admits(_ entry: ChangeJournal.Entry) -> Bool {
         if entry.kind == .flush { return true }
+        guard selectsMoves == (entry.kind == .move) else { return false }
         return (includesExpiries || entry.kind != .expire) && entry.key.starts(with: prefix)
             && scope?.contains(entry.key.bytes) != false
     }
@@ -121,6 +122,7 @@ extension JournalBatchMessage.Entry {
         switch content {
         case .change(let key, _), .unsearched(let key, _): 37 + key.bytes.count
         case .flush: 25
+        case .move(let move): move.size
         case .hit(let hit): hit.size
         }
     }

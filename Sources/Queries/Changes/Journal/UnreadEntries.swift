@@ -22,7 +22,8 @@ struct UnreadEntries {
         for hash in hashes { filter[Int(hash.bits % Self.filterSize)] = true }
         for offset in offset..<journal.head {
             let entry = journal[offset]
-            guard filter[Int(entry.hash.bits % Self.filterSize)], entry.kind != .flush
+            guard filter[Int(entry.hash.bits % Self.filterSize)], entry.kind != .flush,
+                entry.kind != .move
             else { continue }
             let key = GrepvineKey(Array(entry.key))
             if entry.kind == .expire {

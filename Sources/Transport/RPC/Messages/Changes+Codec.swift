@@ -7,12 +7,13 @@ private enum EventTag: UInt8 {
     case flush = 3
     case gap = 4
     case endOfExisting = 5
+    case move = 6
 }
 
 extension MsgpackWriter {
     /// Writes a query without its restriction, which only a front end may set.
     package mutating func write(_ query: ChangeQuery) {
-        writeArray(count: 8)
+        writeArray(count: query.selectsMoves ? 9 : 8)
         write(query.start == .existing)
         if case .cursor(let cursor) = query.start { write(cursor) } else { writeNil() }
         write(binary: query.prefix)
@@ -21,6 +22,7 @@ extension MsgpackWriter {
         if let grep = query.grep { write(grep) } else { writeNil() }
         write(count: query.maxBatchEvents)
         write(count: query.maxBatchBytes)
+        if query.selectsMoves { write(true) }
     }
 
     package mutating func write(_ batch: ChangeBatch) {
@@ -44,6 +46,14 @@ extension MsgpackWriter {
         case .flush(let version):
             begin(.flush)
             write(version)
+        case .move(let move):
+            begin(.move)
+            writeArray(count: 5)
+            write(move.source)
+            write(move.sourceClock.rawValue)
+            write(move.destination)
+            write(move.version)
+            write(move.wasAbsent)
         case .gap(let gap):
             begin(.gap)
             writeArray(count: 2)
@@ -73,7 +83,8 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readChangeQuery() throws(MsgpackError) -> ChangeQuery {
-        try enterArray(8)
+        let count = try readArrayCount(upTo: 9)
+        guard count >= 8 else { throw .invalid("an array of at least 8 elements") }
         var query = ChangeQuery()
         let includesExisting = try readBool()
         if try readNilIfPresent() {
@@ -88,6 +99,7 @@ extension MsgpackReader {
         if try !readNilIfPresent() { query.grep = try readGrepQuery() }
         query.maxBatchEvents = try readCount()
         query.maxBatchBytes = try readCount()
+        if count > 8 { query.selectsMoves = try readBool() }
         guard query.maxBatchEvents > 0, query.maxBatchBytes > 0 else {
             throw .invalid("positive limits for a batch")
         }
@@ -113,6 +125,13 @@ extension MsgpackReader {
             try readHit(into: &hits)
             return .hit(PackedHit(0, of: hits))
         case .flush: return .flush(try readVersion())
+        case .move:
+            try enterArray(5)
+            return .move(
+                KeyMove(
+                    source: try readUInt(), sourceClock: HybridTimestamp(rawValue: try readUInt()),
+                    destination: try readKey(), version: try readVersion(),
+                    wasAbsent: try readBool()))
         case .gap:
             try enterArray(2)
             guard let reason = FeedGap.Reason(rawValue: try readString()) else {

@@ -138,6 +138,7 @@ extension JournalBatchMessage.Entry.Content {
         case .hit(let hit): "hit \(text(hit.key))"
         case .unsearched(let key, _): "unsearched \(text(key))"
         case .flush: "flush"
+        case .move(let move): "move \(text(move.destination))"
         }
     }
 }

@@ -14,6 +14,10 @@ extension MessageKind {
         version: GrepvineVersion(clock: HybridTimestamp(time), origin: 5), kind: .expire,
         contentType: .json, expiry: time)
 
+    private static let move = KeyMove(
+        source: .max, sourceClock: HybridTimestamp(time), destination: "d", version: state.version,
+        wasAbsent: true)
+
     private static let batch = {
         let line = GrepHit.Line(number: 1, offset: 0, text: [65], isMatch: true, matches: [0..<1])
         let contents: [JournalBatchMessage.Entry.Content] = [
@@ -23,7 +27,7 @@ extension MessageKind {
                     0,
                     of: [GrepHit(key: "b", version: state.version, matchingLines: 1, lines: [line])]
                 )),
-            .unsearched("c", state.version), .flush(state.version),
+            .unsearched("c", state.version), .flush(state.version), .move(move),
         ]
         var coverage = JournalCoverage(version: instant)
         coverage[Partition(number: 3)] = JournalCoverage.Interval(
@@ -53,6 +57,7 @@ extension MessageKind {
                 filter: ChangeFilter(scope: .matching("a*"), grep: GrepQuery("x")),
                 start: .position(position))),
         kind(JournalCreditMessage(batch: 3)),
+        kind(JournalMovesMessage(moves: [move])),
         kind(batch, JournalBatchMessage(status: .closed)),
         kind(JournalInspectMessage(position: position, firstOffset: 3, keys: ["a", "bc"])),
         kind(

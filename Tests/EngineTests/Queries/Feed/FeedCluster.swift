@@ -42,6 +42,7 @@ final class FeedCluster {
                 return "\(change.kind) \(text(change.key.bytes))\(value)"
             case .hit(let hit): return "hit \(text(hit.key.bytes))"
             case .flush: return "flush"
+            case .move(let move): return "move \(text(move.destination.bytes))"
             case .gap(let gap): return "gap \(gap.reason.rawValue)"
             case .endOfExisting: return "end"
             }
