@@ -57,7 +57,8 @@ package struct BackupWriter {
         valueBytes += record.value.count
     }
 
-    private mutating func finishFile() throws(DataDirectoryError) {
+    /// Writes the current record file. A key may be added again only after this.
+    package mutating func finishFile() throws(DataDirectoryError) {
         guard !buffer.isEmpty else { return }
         fileCount += 1
         let footprint = MemorySegment.footprint(of: buffer.count + MemorySegment.padding)

@@ -27,6 +27,12 @@ package struct EntryReader {
 
     package var isFinished: Bool { pages.isFinished && unread.isEmpty }
 
+    /// Continues a finished listing with these keys.
+    mutating func readAgain(_ keys: [GrepvineKey]) {
+        precondition(isFinished, "\(unread.count) listed keys are unread")
+        unread = keys[...]
+    }
+
     /// Returns the next entries in order. Keys that have been deleted since they were listed are
     /// omitted. A collection that cannot be reassembled yields a failure, so that it does not
     /// prevent the other keys from being read.

@@ -11,13 +11,14 @@ extension Command {
         details: [
             "Each key is read at QUORUM, whatever the default level is, and saved with its"
                 + " expiry time. Writes continue during the backup, so it is not a"
-                + " point-in-time snapshot. Exit code 3 means that some partitions or keys could"
-                + " not be read; the backup is then marked incomplete."
+                + " point-in-time snapshot, but it has the keys and elements that are renamed or"
+                + " moved meanwhile. Exit code 3 means that some partitions or keys could not be"
+                + " read; the backup is then marked incomplete."
         ]
     ) { invocation in
         let directory = invocation.path
         let console = invocation.console
-        var reader = try EntryReader(invocation.values, maxBatchSize: 4096)
+        var copy = try KeyCopy(invocation.values, maxBatchSize: 4096)
         let began = SystemClock.now().wall
         var writer = try BackupWriter(directory)
         var progress = TransferProgress("key", on: console)
@@ -25,8 +26,10 @@ extension Command {
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
         try await invocation.cluster.scanning.use { client in
-            while !reader.isFinished {
-                for (key, result) in try await reader.next(client) {
+            try await copy.run(client) { entries, mayRepeat in
+                // A restore writes the files in turn, and the records of each one concurrently.
+                if mayRepeat { try writer.finishFile() }
+                for (key, result) in entries {
                     switch result {
                     case .failure(let failure): unreadable.append((key, failure))
                     case .success(let entry):
@@ -38,19 +41,17 @@ extension Command {
                     }
                 }
                 progress.show()
+                return true
             }
         }
         progress.clear()
         for (key, failure) in unreadable {
             console.warn("\(key) is not in the backup: \(failure.cause)")
         }
-        let pages = reader.pages
-        let missing = Set(pages.gaps.missing + unreadable.map { Partition(of: $0.key) }).count
+        let missing = Set(copy.missingPartitions + unreadable.map { Partition(of: $0.key) }).count
         let manifest = try writer.finish(began: began, missing: missing)
         isFinished = true
-        for message in pages.outcome(found: true).messages {
-            console.warn(message)
-        }
+        for message in copy.warnings { console.warn(message) }
         console.output.write(
             manifest.keys.counted("key", grouped: true)
                 + " (\(ByteSizeFormat.approximate(manifest.bytes))) in \(directory)\n")

@@ -54,6 +54,8 @@ private struct RestoreRun {
     private var expired = 0
     private let selector: KeySelector
     private var unselected = 0
+    /// The keys of a backup ascend, until those follow that were read again.
+    private var highestKey: GrepvineKey?
 
     init(_ invocation: Invocation, _ manifest: BackupManifest, _ listing: GrepQuery) {
         selector = KeySelector(listing)
@@ -144,9 +146,14 @@ private struct RestoreRun {
         }
         let stored = StoredValue(
             recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
-        let value = stored.unexpired(at: SystemClock.now().wall)
-        if value == nil { expired += 1 }
-        return value
+        let mayRepeat = highestKey.map { record.key <= $0 } ?? false
+        if !mayRepeat { highestKey = record.key }
+        let now = SystemClock.now().wall
+        if let value = stored.unexpired(at: now) { return value }
+        // An earlier record of the key must not outlive this one.
+        if mayRepeat { return StoredValue([], .bytes, expiry: GrepvineTime(milliseconds: 1)) }
+        expired += 1
+        return nil
     }
 
     /// Counts a failed write, and names the first few keys.

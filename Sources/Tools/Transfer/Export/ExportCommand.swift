@@ -11,26 +11,28 @@ extension Command {
         details: [
             "Writes one line for each key, with its type, expiry time and value, to FILE or to"
                 + " standard output. `grepvine import` restores them exactly. Keys are listed and"
-                + " read at QUORUM while writes continue, so an export is not a snapshot.",
+                + " read at QUORUM while writes continue, so an export is not a snapshot. A key"
+                + " that is renamed or receives a moved element meanwhile follows at the end, and"
+                + " its last line counts.",
             "FILE is replaced only by a complete export. Exit code 3 means that some keys"
                 + " are missing; the others are then in FILE.partial. After any other error,"
                 + " including a closed pipe, the exit code is 2 or 4.",
         ]
     ) { invocation in
         let console = invocation.console
-        let reader = try EntryReader(invocation.values, maxBatchSize: ExportRun.maxBatchSize)
+        var copy = try KeyCopy(invocation.values, maxBatchSize: ExportRun.maxBatchSize)
         let name = invocation.arguments.first.flatMap { $0 == "-" ? nil : $0 }
         let file = try name.map(ExportFile.init)
-        var run = ExportRun(invocation, reader, to: file?.output ?? console.output)
+        var run = ExportRun(invocation, to: file?.output ?? console.output)
         do {
             try await invocation.cluster.scanning.use { client in
-                try await run.run(client)
+                try await run.run(&copy, client)
             }
         } catch {
             file?.discard()
             throw error
         }
-        guard run.reportGaps() else {
+        guard run.reportGaps(of: copy) else {
             if let path = file?.partialPath {
                 console.warn("the incomplete export is in \(path)")
             }
@@ -42,31 +44,30 @@ extension Command {
     }
 }
 
-/// One run of `export`: lists the keys in pages, reads them in batches and writes their lines.
+/// One run of `export`: writes the line of each key that a `KeyCopy` reads.
 private struct ExportRun {
-    /// The most values in memory at once.
+    /// The most values that are read at once.
     static let maxBatchSize = 64
 
     private let console: Console
     private let output: BufferedOutput
     private let writesDocuments: Bool
-    private var reader: EntryReader
     private(set) var progress: TransferProgress
     private var omitted = 0
 
-    init(_ invocation: Invocation, _ reader: EntryReader, to output: BufferedOutput) {
+    init(_ invocation: Invocation, to output: BufferedOutput) {
         console = invocation.console
         self.output = output
-        self.reader = reader
         writesDocuments = invocation.values[.documents]
         progress = TransferProgress("key", on: console)
     }
 
-    mutating func run(_ client: GrepvineClient) async throws {
+    mutating func run(_ copy: inout KeyCopy, _ client: GrepvineClient) async throws {
         defer { progress.clear() }
-        while !reader.isFinished, !output.isClosed {
-            for (key, result) in try await reader.next(client) { write(key, result) }
+        try await copy.run(client) { entries, _ in
+            for (key, result) in entries { write(key, result) }
             if !output.isTerminal { progress.show() }
+            return !output.isClosed
         }
         guard output.flush(), !output.isClosed else {
             throw CommandError("the export is incomplete: its output is closed or the disk is full")
@@ -74,13 +75,12 @@ private struct ExportRun {
     }
 
     /// Prints what is missing. Returns true if the export is complete.
-    func reportGaps() -> Bool {
-        let outcome = reader.pages.outcome(found: true)
-        for message in outcome.messages { console.warn(message) }
+    func reportGaps(of copy: KeyCopy) -> Bool {
+        for message in copy.warnings { console.warn(message) }
         if omitted > 0 {
             console.warn("\(omitted.counted("key was", "keys were", grouped: true)) not exported")
         }
-        return outcome.code == .success && omitted == 0
+        return copy.isComplete && omitted == 0
     }
 
     private mutating func write(_ key: GrepvineKey, _ result: Result<StoredEntry, GrepvineError>) {

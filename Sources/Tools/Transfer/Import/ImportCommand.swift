@@ -100,7 +100,8 @@ private struct Importer {
                 return try await stream(run, retries, evictions)
             }
             let isExport = !options.isText && head.withUnsafeBytes(ExportRecord.isRecord)
-            let inOrder = options.keyField == nil && !isExport
+            // An export can repeat a key, whose last line must be stored last.
+            let inOrder = options.keyField == nil || isExport
             return try await share(file, identity, inOrder: inOrder, run, jobs, evictions)
         } catch {
             let totals = sender.totals
