@@ -40,8 +40,8 @@ def measure(options, stack, goals):
     expect("old", 0)
     expect("new", (options.documents + 1) // 2)
     compare("one replica is behind", "old|new")
-    disputed = reader.metrics()["grep_disputed_hits_total"]
-    goals.at_least("disputed hits, as a replica was behind", disputed, 1)
+    disputed = sum(node.metrics()["grep_disputed_hits_total"] for node in (reader, stale, writer))
+    goals.at_least("disputed keys, as a replica was behind", disputed, 1)
 
 
 if __name__ == "__main__":

@@ -172,8 +172,8 @@ extension GrepOption {
     package static let consistency = GrepOption(
         "consistency", flag: "consistency", .extent,
         choice(["one": GrepQuery.Consistency.one, "quorum": .quorum]) { $0.consistency = $1 },
-        "Consistency level: search one replica of each partition, which is the default, or"
-            + " a majority, which reflects all writes acknowledged at QUORUM.")
+        "Consistency level: quorum reflects all writes acknowledged at QUORUM, and one asks a"
+            + " single replica. The default is the cluster's read consistency.")
     package static let atLeast = GrepOption(
         "atleast", flag: "at-least", .extent, isRepeatable: true,
         .keyVersion { $0.atLeast.append($1) },

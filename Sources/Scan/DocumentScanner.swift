@@ -138,7 +138,7 @@ struct DocumentScanner {
         let output = task.query.output
         countsLines = requiresMatchingLine || isText && output != .keysWithoutMatch
         countsInPlace =
-            task.query.sumsAtOwners && isText
+            task.query.grouping != nil && isText
             && (counter.readsLines || output == .lineCounts || output == .keys)
         omitsLines = output == .lineCounts || output == .keys
         countsMatchesInPlace = countsInPlace && counter.readsLines
@@ -551,16 +551,6 @@ struct DocumentScanner {
         return roots.compactMap { place(MatchedDocument(record: $0, lineCount: 1)) }
     }
 
-    /// Returns the record at a location, or nil if the snapshot has no intact one there.
-    mutating func record(at location: RecordLocation) -> RecordView? {
-        for segment in task.snapshot {
-            guard let offset = location.offset(in: segment) else { continue }
-            let record = segment.record(at: offset)
-            return verifyIntegrity(record, of: segment) ? record : nil
-        }
-        return nil
-    }
-
     /// Searches a collection for `task`, which may be a later task that shares this scan.
     ///
     /// - Parameter wasScanned: Whether a scan has inspected all chunks and ruled some of them out.
@@ -579,8 +569,6 @@ struct DocumentScanner {
         let isHit = search.run(
             &matcher, &locator, candidates: wasScanned ? candidateChunks : nil, into: &hits
         ) { counter.add(document: $0) }
-        // Elements without a hit must not be sent with the next document.
-        if !isHit, task.query.consistency == .quorum { counter.table.removeAll() }
         if !wasScanned || countsChunksWhenSearched {
             work.scannedBytes += UInt64(search.reader.chunkBytes)
         }

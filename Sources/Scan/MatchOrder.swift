@@ -11,7 +11,7 @@ struct MatchOrder {
 
     init(_ query: GrepQuery) {
         order = query.order
-        isArbitrary = query.sumsAtOwners
+        isArbitrary = query.grouping != nil
         isByWriteTime = query.order != .key && !query.sortsByField
     }
 

@@ -50,7 +50,7 @@ package struct SearchScheduler {
         let partitions: PartitionSet
         let after: GrepPosition?
         let position: GrepPosition?
-        /// The ID of a confirmation or a slice. They select their own documents, and share nothing.
+        /// The ID of a slice, which has its own documents and shares nothing.
         let exclusiveID: UInt64?
 
         init(_ task: SearchTask) {
@@ -58,7 +58,7 @@ package struct SearchScheduler {
             partitions = task.partitions
             after = task.after
             position = task.position
-            exclusiveID = task.newerVersions != nil || task.isSlice ? task.id : nil
+            exclusiveID = task.isSlice ? task.id : nil
         }
     }
 

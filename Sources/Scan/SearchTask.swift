@@ -35,9 +35,8 @@ package struct SearchTask: Sendable {
     package var storedPartitions = Partition.count
     /// Whether the snapshot is a `StoreSlice`, which may have only a part of a partition.
     package var isSlice = false
-    /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
-    /// retraction.
-    package var newerVersions: [NewerVersion]?
+    /// Whether the snapshot may contain values or fields that expire.
+    package var hasExpiringValues = true
     package var maxBatchDocuments: Int
     /// The memory that the coordinator has reserved for one batch, in bytes; nil for no limit.
     package var allowance: Int?
@@ -66,10 +65,10 @@ package struct SearchTask: Sendable {
         self.maxBatchDocuments = maxBatchDocuments
     }
 
-    /// Returns whether this task may use the results of a scan that has begun for `other`. At
-    /// QUORUM, those must not include values that have expired since (rule G5).
+    /// Returns whether this task may use the results of a scan that has begun for `other`. Above
+    /// ONE, those must not include values that have expired since (rule G5).
     func mayJoin(_ other: SearchTask) -> Bool {
-        (query.consistency == .one || time <= other.time)
+        (query.consistency == .one || !hasExpiringValues || time <= other.time)
             && snapshot.elementsEqual(other.snapshot) { $0.hasSameRecords(as: $1) }
     }
 }

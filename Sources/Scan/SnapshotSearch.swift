@@ -12,7 +12,7 @@ package struct SnapshotSearch {
     private let isCounted: Bool
     /// The sums of a count, once the scan has ended.
     private var groups: HitList?
-    /// The position in the versions of a confirmation, or in `groups`.
+    /// The position in `groups`.
     private var nextDocument = 0
     private var matchingLines = 0
     private var documents = 0
@@ -32,7 +32,7 @@ package struct SnapshotSearch {
         isCounted = task.query.grouping != nil
         // A count resumes after a group, for which it has to scan all documents.
         var scan = task
-        if task.query.sumsAtOwners { scan.after = nil }
+        if isCounted { scan.after = nil }
         scanner = try DocumentScanner(scan)
         matches = try MatchIterator(scanner)
         // Whether a byte budget suffices must not depend on the timing of threads.
@@ -77,12 +77,9 @@ package struct SnapshotSearch {
         if task.partitions.isEmpty { return finalReport(.complete) }
         if neededBytes > allowance { return SearchResultBatch(id: task.id, state: .inProgress) }
         neededBytes = 0
-        if let versions = task.newerVersions {
-            return nextBatch(of: versions, shouldStop: shouldStop, shouldYield: shouldYield)
-        }
         if let groups { return nextBatch(of: groups) }
         let report = nextBatchOfMatches(shouldStop: shouldStop, shouldYield: shouldYield)
-        guard task.query.sumsAtOwners, report.state == finalState else { return report }
+        guard isCounted, report.state == finalState else { return report }
         let sums = scanner.counter.table.hits()
         groups = sums
         scanner.counter.table.removeAll()
@@ -93,7 +90,7 @@ package struct SnapshotSearch {
     }
 
     private mutating func nextBatch(of groups: HitList) -> SearchResultBatch {
-        var batch = Batch(maxHits: maxBatchDocuments, maxBytes: maxBatchBytes)
+        var batch = Batch(maxHits: task.maxBatchDocuments, maxBytes: maxBatchBytes)
         while nextDocument < groups.count, !batch.isFull, neededBytes == 0 {
             batch.hits.append(nextDocument, of: groups)
             countLastHit(of: &batch)
@@ -106,7 +103,7 @@ package struct SnapshotSearch {
     private mutating func nextBatchOfMatches(
         shouldStop: () -> Bool, shouldYield: () -> Bool
     ) -> SearchResultBatch {
-        var batch = Batch(maxHits: maxBatchDocuments, maxBytes: maxBatchBytes)
+        var batch = Batch(maxHits: task.maxBatchDocuments, maxBytes: maxBatchBytes)
         var isStopped = shouldStop()
         func poll() -> Bool {
             isStopped = isStopped || shouldStop()
@@ -156,38 +153,6 @@ package struct SnapshotSearch {
         return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 
-    /// Returns the next results of a confirmation.
-    private mutating func nextBatch(
-        of versions: [NewerVersion], shouldStop: () -> Bool, shouldYield: () -> Bool
-    ) -> SearchResultBatch {
-        var batch = Batch(maxHits: maxBatchDocuments, maxBytes: maxBatchBytes)
-        while nextDocument < versions.count, !batch.isFull, !isTruncated {
-            if shouldStop() { return finalReport(.timedOut, batch.hits) }
-            let newer = versions[nextDocument]
-            let count = batch.hits.count
-            if let location = newer.location {
-                guard let record = scanner.record(at: location) else {
-                    return SearchResultBatch(id: task.id, state: .unavailable)
-                }
-                if scanner.scope.contains(record) {
-                    scanner.work.scannedBytes += UInt64(record.originalSize)
-                    if !record.holdsElements { scanner.work.documents += 1 }
-                    if search(record, into: &batch.hits) { finishHit(of: record, in: &batch) }
-                }
-                if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
-            }
-            if batch.hits.count == count, neededBytes == 0 {
-                batch.hits.append(newer.retraction)
-                countLastHit(of: &batch)
-            }
-            if neededBytes > 0 { break }
-            nextDocument += 1
-            if shouldYield() { break }
-        }
-        guard nextDocument < versions.count else { return finalReport(.complete, batch.hits) }
-        return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
-    }
-
     private var finalState: SearchState {
         scanner.isBudgetExhausted ? .byteLimitReached : .complete
     }
@@ -196,7 +161,7 @@ package struct SnapshotSearch {
         var work = scanner.work
         let total: Int = task.snapshot.reduce(scanner.savedBytes) { $0 + $1.tail }
         let stored = UInt64(clamping: total)
-        if task.newerVersions == nil, !task.partitions.isEmpty {
+        if !task.partitions.isEmpty {
             work.skippedBytes = stored - min(stored, work.scannedBytes)
         }
         return work
@@ -233,14 +198,10 @@ package struct SnapshotSearch {
     /// Accepts the hit that was just appended for `record`. A count replaces it with its groups.
     private mutating func finishHit(of record: RecordView, in batch: inout Batch) {
         guard scanner.finishHit(of: record, in: &batch.hits) else { return }
-        if isCounted {
-            let needsValue = scanner.counter.readsValues && !record.holdsElements
-            let value = needsValue ? scanner.text(of: record) : nil
-            scanner.counter.takeLast(of: &batch.hits, record, value: value)
-            if scanner.order.isArbitrary { return }
-            scanner.counter.moveGroups(of: record, to: &batch.hits)
-        }
-        countLastHit(of: &batch)
+        guard isCounted else { return countLastHit(of: &batch) }
+        let needsValue = scanner.counter.readsValues && !record.holdsElements
+        let value = needsValue ? scanner.text(of: record) : nil
+        scanner.counter.takeLast(of: &batch.hits, record, value: value)
     }
 
     /// Counts the last hit, or removes it and sets `neededBytes` if it exceeds the allowance.
@@ -261,20 +222,10 @@ package struct SnapshotSearch {
     }
 
     /// Whether this node alone has found more results than the query's cluster-wide limit, so that
-    /// further hits are not needed. At QUORUM any of them may be withdrawn, so only the coordinator
-    /// can tell.
+    /// further hits are not needed.
     private var limitReached: Bool {
-        guard let limit = task.query.limit, task.query.consistency == .one else { return false }
+        guard let limit = task.query.limit else { return false }
         return (task.query.output == .lines ? matchingLines : documents - unreadable) > limit
-    }
-
-    /// The maximum number of documents in the next batch. A search that does not stop at the
-    /// query's limit begins with a batch of that size, and doubles it.
-    private var maxBatchDocuments: Int {
-        guard task.query.consistency == .quorum, let limit = task.query.limit,
-            limit < task.maxBatchDocuments
-        else { return task.maxBatchDocuments }
-        return min(task.maxBatchDocuments, max(limit + 1, documents))
     }
 
     private func finalReport(_ state: SearchState, _ hits: HitList = []) -> SearchResultBatch {

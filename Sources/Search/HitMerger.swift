@@ -26,8 +26,6 @@ package struct HitMerger: Sendable {
     /// The source whose last consumed hit was emitted last; nil once its position is in `saved`.
     private var lastSource: Int?
     private var saved: GrepPosition?
-    /// The sources that had the last hit emitted, with the same version.
-    package private(set) var lastSources: [Int] = []
     /// The sum of `matchingLines` over all sources that had the last hit emitted.
     package private(set) var lastSum = 0
 
@@ -125,16 +123,10 @@ package struct HitMerger: Sendable {
         costlyInvariant(
             drainedSources.isEmpty && order.allSatisfy { compare(order[order.count - 1], $0) <= 0 },
             rule: "G1", "a source has, or may deliver, an earlier hit than the next")
-        lastSources.removeAll(keepingCapacity: true)
-        lastSources.append(best)
         var ties = 1
         while ties < order.count, compare(order[order.count - 1 - ties], best) == 0 {
             let other = order[order.count - 1 - ties]
-            if version(of: other) > version(of: best) {
-                best = other
-                lastSources.removeAll(keepingCapacity: true)
-            }
-            if version(of: other) == version(of: best) { lastSources.append(other) }
+            if version(of: other) > version(of: best) { best = other }
             ties += 1
         }
         hits.append(sources[best].next, of: sources[best].hits)

@@ -510,7 +510,7 @@ extension GrepQuery {
     /// The problems for which a value is listed or counted, although it has no match.
     ///
     /// A count of unrecognized values takes time for each of them. It is therefore left to the
-    /// searches for text on which an erasure relies: those for keys, and those at QUORUM.
+    /// searches for text on which an erasure relies: those for keys, and those that name QUORUM.
     package var reportedEncodings: GrepEncodings {
         if target == .unrecognizedValues { return .unrecognized }
         let seeksText = requiresMatchingLine && !(pattern.isEmpty && filter.required.isEmpty)

@@ -17,6 +17,7 @@ struct RecordCounters: ~Copyable {
     var candidates = EvictionCandidates()
     /// The key of the records' fingerprints.
     private(set) var digestSecret = SipHash.Key.zero
+    var history = DigestHistory()
 
     init() {
         partitions = .allocate(capacity: Partition.count)
@@ -64,6 +65,8 @@ struct RecordCounters: ~Copyable {
     @inline(__always)
     mutating func addToDigest(_ source: RecordWriter.Source, replacing stored: RecordView?) {
         let number = Int(source.partition.number)
+        let before = partitions[number].digest.low
+        defer { recordChange(from: before, in: number, at: source.version.clock) }
         if let stored {
             partitions[number].digest.replace(
                 key: source.key.bytes, old: stored.version, new: source.version,
@@ -75,14 +78,24 @@ struct RecordCounters: ~Copyable {
     }
 
     mutating func removeFromDigest(_ record: RecordView, in number: Int) {
+        let before = partitions[number].digest.low
         partitions[number].digest.remove(
             key: record.key.bytes, version: record.version, secret: digestSecret)
+        recordChange(from: before, in: number, at: record.clock)
+    }
+
+    @inline(__always)
+    private mutating func recordChange(from low: UInt64, in number: Int, at clock: HybridTimestamp)
+    {
+        guard history.isRecording else { return }
+        history.record(partitions[number].digest.low &- low, in: number, at: clock)
     }
 
     /// Replaces all digests by those that were computed under another secret.
     mutating func setDigests(_ digests: [PartitionDigest], secret: SipHash.Key) {
         for number in digests.indices { partitions[number].digest = digests[number] }
         digestSecret = secret
+        history = DigestHistory()
     }
 
     /// Counts a new record. The digest does not change.
@@ -142,12 +155,14 @@ struct RecordCounters: ~Copyable {
         recomputed.internalValues = current.internalValues
         recomputed.otherDatabaseValues = current.otherDatabaseValues
         partitions[Int(partition.number)] = recomputed
+        history = DigestHistory()
     }
 
     mutating func removeAll() {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
         tags = 0
+        history = DigestHistory()
         databases = databases.map { _ in [] }
         candidates = EvictionCandidates()
     }

@@ -92,6 +92,21 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         counters[partition].digest
     }
 
+    /// Returns the low halves of the partitions' digests, without the writes above `cut` that have
+    /// been stored since `keepDigestHistory`.
+    package func shortDigests(of partitions: [Partition], upTo cut: HybridTimestamp) -> [UInt64] {
+        let differences = counters.history.differences(above: cut)
+        return partitions.map { counters[$0].digest.low &- (differences?[Int($0.number)] ?? 0) }
+    }
+
+    /// The lowest cut at which `shortDigests` leaves out nothing that is stored now.
+    package var latestDigestChange: HybridTimestamp { counters.history.latest }
+
+    /// Starts or continues the `DigestHistory`, or frees it.
+    package mutating func keepDigestHistory(_ isKept: Bool) {
+        if isKept { counters.history.start() } else { counters.history = DigestHistory() }
+    }
+
     /// Returns the number of keys of database 0 in a partition whose newest record is a value,
     /// excluding internal keys.
     package func liveKeys(in partition: Partition) -> Int {

@@ -38,7 +38,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     static let all: [MessageKind] = [
         [write, writeReply, read, readReply, missed], sync, repair, tombstoneGC, grep, keys,
-        outcomeRecovery, rebalancing, journal, reports,
+        outcomeRecovery, rebalancing, journal, reports, barrier,
     ].flatMap { $0 }
 
     /// Fields of the same type differ here, so that a layout in the wrong order fails a round trip.
@@ -309,6 +309,31 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         },
     ]
 
+    private static let barrier: [MessageKind] = {
+        let entries = [BarrierEntry(key: record.key, version: version)]
+        let steps: [BarrierMessage.Step] = [
+            .compare(sum: 3, cut: nil), .compare(sum: .max, cut: version.clock), .list(cursor: 9),
+            .fetch(entries),
+        ]
+        let answers: [BarrierReplyMessage.Answer] = [
+            .declined(partitions), .digests([1, .max], cut: version.clock),
+            .page(.init(entries: entries, finished: partitions, cursor: 4, hasEvicted: true)),
+            .records([.init(version: version, isEvicted: true)], record.encoded()),
+        ]
+        return [
+            MessageKind(
+                name: "barrier",
+                samples: steps.map { BarrierMessage(partitions: partitions, step: $0).encoded() }
+            ) { BarrierMessage(decoding: $0.bytes)?.encoded() },
+            MessageKind(
+                name: "barrierReply",
+                samples: answers.map {
+                    BarrierReplyMessage(horizons: horizons, answer: $0).encoded()
+                }
+            ) { BarrierReplyMessage(decoding: $0.bytes)?.encoded() },
+        ]
+    }()
+
     private static let minimumVersionQuery: GrepQuery = {
         var query = GrepQuery("x")
         query.atLeast = [.init(record.key, version), .init(GrepvineKey([0, 255]), .zero)]
@@ -321,14 +346,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         return message
     }()
 
-    private static let confirming = {
+    private static let withBarrier = {
         var message = allowingStale
         message.query.consistency = .quorum
         message.query.partitions = partitions
-        message.unconfirmed = [
-            .init(key: record.key, version: version, recordTime: .latest),
-            .init(key: "k", version: .zero),
-        ]
+        message.level = .localQuorum
+        message.allowsBehind = true
         return message
     }()
 
@@ -345,7 +368,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     position: GrepPosition(key: record.key, line: 9, matchingLines: 1 << 48),
                     query: GrepQuery("x|y")),
                 GrepOpenMessage(partitions: partitions, after: nil, query: minimumVersionQuery),
-                allowingStale, confirming,
+                allowingStale, withBarrier,
             ].map { $0.encoded() }
         ) { GrepOpenMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
@@ -402,10 +425,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([]), nil].map {
                     KeyspaceQueryMessage(
                         query: .page(cursor: 7, limit: 10, kind: nil, $0, partitions),
-                        isForQuorum: $0 == nil
+                        isForTransaction: $0 == nil, level: .quorum
                     ).encoded()
                 }
         ) { KeyspaceQueryMessage(decoding: $0.bytes)?.encoded() },
+        MessageKind(
+            name: "keysDeclined",
+            samples: [KeyspaceDeclineMessage(partitions: partitions).encoded()]
+        ) { KeyspaceDeclineMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "keysPage",
             samples: [

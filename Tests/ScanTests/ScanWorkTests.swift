@@ -84,14 +84,12 @@ struct ScanWorkTests {
     }
 
     @Test(
-        "a search that continues past its limit or is interrupted returns every hit once",
+        "a search that is interrupted returns every hit once",
         arguments: [true, false])
     func continues(withIndex: Bool) throws {
         let fixture = Self.fixture()
-        var query = GrepQuery("paid")
+        let query = GrepQuery("paid")
         let expected = try fixture.expected(query)
-        query.limit = 3
-        query.consistency = .quorum
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all),

@@ -60,7 +60,7 @@ struct HitMergerTests {
         var merger = HitMerger(sources: 2)
         merger.append([hit("a", version: 2), hit("b")], from: 0)
         merger.append([hit("a", version: 2)], from: 1)
-        #expect(drain(&merger) == ["a"] && merger.lastSources.sorted() == [0, 1])
+        #expect(drain(&merger) == ["a"] && merger.lastSum == 2)
         for source in 0..<2 {
             merger.finish(source)
             merger.discardBuffered(source)

@@ -82,13 +82,12 @@ struct GrepMinVersionScenarioTests {
     }
 
     @Test(
-        "the checker detects a grep at QUORUM without confirmation or without a quorum (G5)",
-        arguments: [nil, .unconfirmedHits, .singleReplicaGreps] as [NodeConfiguration.PlantedBug?])
+        "the checker detects a default grep without a read barrier (G5)",
+        arguments: [nil, .unvouchedQueries] as [NodeConfiguration.PlantedBug?])
     func quorum(bug: NodeConfiguration.PlantedBug?) throws {
         let simulator = try Self.scenario(bug: bug).simulator
         simulator.endFaults()
-        var query = GrepQuery("old")
-        query.consistency = .quorum
+        let query = GrepQuery("old")
         for machine in simulator.machines { simulator.grep(query, of: 0, at: machine) }
         simulator.run(until: simulator.now + 1_500_000_000)
         #expect(simulator.violations.contains { $0.contains("(G5)") } == (bug != nil))

@@ -18,13 +18,12 @@ struct QuorumGrepSeedTests {
         #expect(report.coverage["complete grep at QUORUM", default: 0] > 5)
     }
 
-    @Test(
-        "the simulator detects a grep without confirmation or without a quorum",
-        arguments: [(.unconfirmedHits, 10), (.singleReplicaGreps, 19)]
-            as [(NodeConfiguration.PlantedBug, UInt64)])
-    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
+    @Test("the simulator detects queries that one owner answers without a read barrier")
+    func findsPlantedBug() {
         #expect(
-            SeedSearch.detects(bug, lastFoundAt: known, among: Self.seeds) { $0.contains("(G5)") })
+            SeedSearch.detects(.unvouchedQueries, lastFoundAt: 10, among: Self.seeds) {
+                $0.contains("(G5)")
+            })
     }
 
     @Test("greps find the text of encoded values, and count each unreadable value once")

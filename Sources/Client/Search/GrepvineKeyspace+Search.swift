@@ -18,7 +18,7 @@ extension GrepvineKeyspace {
     ///         }
     ///     }
     ///
-    /// The search reads one replica, unless the keyspace names another level. The keyspace's timeout
+    /// The search has the consistency level of the keyspace's reads. The keyspace's timeout
     /// limits the whole search; without one, the search goes on while it makes progress. With a
     /// session, it uses only replicas that have the newest 10,000 versions that the session has
     /// seen, and is incomplete if none catches up in time.
@@ -145,8 +145,9 @@ extension KeyOperations {
     /// Searches with the options of the keyspace. Without a level, the query keeps its own.
     func grep(_ query: GrepQuery) -> GrepStream {
         var query = query
-        if let level = consistency ?? (Self.isFenced ? .quorum : nil) {
-            query.consistency = level == .one ? .one : .quorum
+        let configured = query.consistency == nil ? client.configuration.readConsistency : nil
+        if let level = consistency ?? (Self.isFenced ? .quorum : configured) {
+            query.consistency = GrepQuery.Consistency(reading: level)
         }
         var stream = client.grep(query, timeout: timeout)
         stream.session = session

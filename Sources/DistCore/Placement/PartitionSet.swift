@@ -37,6 +37,18 @@ package struct PartitionSet: Hashable, Sendable {
         for index in words.indices { words[index] &= ~other.words[index] }
     }
 
+    package func intersection(_ other: PartitionSet) -> PartitionSet {
+        var result = self
+        result.formIntersection(other)
+        return result
+    }
+
+    package func subtracting(_ other: PartitionSet) -> PartitionSet {
+        var result = self
+        result.subtract(other)
+        return result
+    }
+
     /// The partitions in ascending order.
     package var elements: [Partition] {
         var elements: [Partition] = []

@@ -76,7 +76,7 @@ public struct GrepQuery: Hashable, Sendable {
         case splitAtNUL = 3
     }
 
-    /// How many replicas of each partition a search reads.
+    /// How many replicas of each partition a search reflects.
     package enum Consistency: String, Sendable, CaseIterable {
         /// One replica, which may not have applied an acknowledged write yet.
         case one = "ONE"
@@ -87,6 +87,9 @@ public struct GrepQuery: Hashable, Sendable {
 
         /// Parses `ONE` or `QUORUM`, ignoring case. Returns nil for any other text.
         package init?(_ text: some StringProtocol) { self.init(rawValue: text.uppercased()) }
+
+        /// The level of a search for a client that reads at `level`.
+        package init(reading level: GrepvineConsistency) { self = level == .one ? .one : .quorum }
     }
 
     /// The order of the hits. Documents with the same time are in key order.
@@ -164,9 +167,9 @@ public struct GrepQuery: Hashable, Sendable {
     /// The list may change between pages. It is limited by `maxKeyVersions` and
     /// `maxKeyVersionBytes`.
     package var atLeast: [KeyVersion] = []
-    /// How many replicas of each partition are searched. The default is `one`. With `quorum`, a
-    /// partition of which no majority can be searched makes the result incomplete.
-    package var consistency = Consistency.one
+    /// The level of the search; nil for the cluster's read consistency. With `quorum`, a partition
+    /// of which no majority can be reached makes the result incomplete.
+    package var consistency: Consistency?
     /// The partitions to search; nil for all.
     package var partitions: PartitionSet?
     /// The limits of the user who sent the query; nil if there are none.
@@ -212,7 +215,14 @@ extension GrepQuery {
         (0, \.options.isLiteral), (1, \.options.ignoresCase), (2, \.options.wholeWords),
         (3, \.options.inverted), (4, \.options.endsLinesWithCRLF), (5, \.options.searchesAllOwners),
         (8, \.renewsTimeout), (9, \.options.decodesMatches), (10, \.options.selectsWholeKeys),
+        (11, \.isAtOne),
     ]
+
+    /// Whether the query names ONE. `GrepField.consistency` says only whether it names QUORUM.
+    private var isAtOne: Bool {
+        get { consistency == .one }
+        set { if newValue { consistency = .one } }
+    }
 
     /// Maximum length of a cursor in characters: the longest key plus the other fields, in Base64.
     package static let maxCursorLength = (GrepvineKey.maxLength + 80) * 4 / 3 + 3
@@ -438,7 +448,7 @@ public struct GrepSummary: Hashable, Sendable {
     public var untestedValues = 0
     /// The number of keys in this page's range that have no match, but a binary value or element of
     /// unknown format, which may hide one. They do not make the result incomplete. Only a search
-    /// for a pattern with the output `keys` or at QUORUM counts them, and
+    /// for a pattern with the output `keys`, or one that names QUORUM, counts them, and
     /// `GrepQuery.Target.unrecognizedValues` lists them.
     public var unrecognizedValues = 0
     /// The number of matching keys in this page's range that have no valid `GrepQuery.timeField`.

@@ -34,9 +34,9 @@ extension PrometheusRenderer {
             })
         report.counter(
             "grep_disputed_hits_total",
-            "Hits of QUORUM greps that needed a confirmation, because the replicas searched did "
-                + "not all report the same version.",
-            metrics.unconfirmedHits)
+            "Keys that this node asked another owner for before a grep or listing, because that "
+                + "owner might have a newer version.",
+            metrics.disputedKeys)
         report.counter(
             .unstable("grep_replans_total"),
             "Times this node, as coordinator, had to reassign part of a grep query because a "

@@ -108,6 +108,16 @@ struct IncomingMessage {
                 try decode(), of: SearchID(request), from: sender, epoch: epoch, context, replica)
         case .keys:
             node.keyspaceQueries.handleKeys(
+                try decode(), request, from: sender, epoch: epoch, deadline: envelope.deadline,
+                context, replica)
+        case .keysDeclined:
+            node.keyspaceQueries.handleDecline(
+                try decode(), KeyspaceStepID(request), from: sender, epoch: epoch, context, replica)
+        case .barrier:
+            node.barrier.handleRequest(
+                try decode(), request, from: sender, epoch: epoch, context, replica)
+        case .barrierReply:
+            node.barrier.handleReply(
                 try decode(), request, from: sender, epoch: epoch, context, replica)
         case .keysReply:
             node.keyspaceQueries.handleKeysReply(

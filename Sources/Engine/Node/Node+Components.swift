@@ -59,6 +59,7 @@ extension Node {
 
         // Queries and tracking read through the components above.
         leave(visit(&flushes))
+        leave(visit(&barrier))
         leave(visit(&greps))
         leave(visit(&keyspaceQueries))
         leave(visit(&statusQueries))
@@ -102,6 +103,7 @@ extension OrphanChunkCollector: NodeComponent {}
 extension FieldExpirySweep: NodeComponent {}
 extension TransactionCoordinator: NodeComponent {}
 extension FlushCoordinator: NodeComponent {}
+extension ReadBarrier: NodeComponent {}
 extension GrepCoordinator: NodeComponent {}
 extension KeyspaceQueryCoordinator: NodeComponent {}
 extension StatusQueries: NodeComponent {}

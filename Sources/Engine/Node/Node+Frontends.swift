@@ -143,6 +143,24 @@ extension Node {
         guard requireTopology(request) else { return }
         keyspaceQueries.listAtQuorum(
             selection, prefixes: prefixes, from: cursor, request, context, replica)
+        dispatchEvents()
+    }
+
+    /// Replies with the number of keys in database 0.
+    package func countKeys(at level: GrepvineConsistency?, _ request: RequestID) {
+        keyspaceQueries.count(at: level, request, context, replica)
+        dispatchEvents()
+    }
+
+    /// Replies with a page of keys; see `KeyspaceQueryCoordinator.scan`.
+    package func scanKeys(
+        from cursor: UInt64, limit: Int, kind: UInt8?, prefixes: KeyPrefixes?, coversMoved: Bool,
+        isSinglePartition: Bool = false, at level: GrepvineConsistency?, _ request: RequestID
+    ) {
+        keyspaceQueries.scan(
+            from: cursor, limit: limit, kind: kind, prefixes: prefixes, coversMoved: coversMoved,
+            isSinglePartition: isSinglePartition, at: level, request, context, replica)
+        dispatchEvents()
     }
 }
 

@@ -52,6 +52,8 @@ package final class Node {
     var trackingTable = TrackingTable()
     /// Runs blocking commands, and wakes them when their keys change.
     var blocked = BlockedClients()
+    /// Brings the replica up to a read quorum before a grep, a count or a listing (rule G5).
+    package internal(set) var barrier = ReadBarrier()
     package var keyspaceQueries = KeyspaceQueryCoordinator()
     /// Asks members for their status.
     var statusQueries = StatusQueries()
@@ -296,6 +298,11 @@ package final class Node {
         case .message(let kind, let message, let envelope):
             IncomingMessage(kind, local: message, envelope).deliver(to: self)
         case .grepMemoryGranted(let stream): greps.requestBatches(stream, context)
+        case .barrierRequested(let request): barrier.begin(request, context, replica)
+        case .barrierPassed(.search(let id), let missing):
+            greps.resumeSearch(id, without: missing, context, replica)
+        case .barrierPassed(.keyspace(let id), let missing):
+            keyspaceQueries.resumeAnswer(id, without: missing, context, replica)
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
         case .read(let requests):
             for request in requests {

@@ -956,12 +956,11 @@ extension RedisConnection {
             return requestPage(for: collector, from: keyScan.cursor, limit: limit, request, node)
         }
         if case .keyCount = keyScan.format {
-            return node.keyspaceQueries.count(request, node.context, node.replica)
+            return node.countKeys(at: state.readLevel, request)
         }
-        node.keyspaceQueries.scan(
+        node.scanKeys(
             from: keyScan.cursor, limit: keyScan.limit, kind: keyScan.filter.kind,
-            prefixes: keyScan.filter.prefixes, coversMoved: true, request, node.context,
-            node.replica)
+            prefixes: keyScan.filter.prefixes, coversMoved: true, at: state.readLevel, request)
     }
 
     private func requestPage(
@@ -972,11 +971,10 @@ extension RedisConnection {
         if case .listing(let selection) = collector.goal {
             return node.listAtQuorum(selection, prefixes: collector.prefixes, from: cursor, request)
         }
-        node.keyspaceQueries.scan(
+        node.scanKeys(
             from: cursor, limit: limit, kind: collector.filter.kind,
             prefixes: collector.prefixes, coversMoved: collector.isScopedPage,
-            isSinglePartition: collector.isScopedPage, request,
-            node.context, node.replica)
+            isSinglePartition: collector.isScopedPage, at: state.readLevel, request)
     }
 
     /// Adds a page of keys to the scan of request `number`. Returns true if the request needs

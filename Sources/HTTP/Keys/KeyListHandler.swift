@@ -34,8 +34,7 @@ struct KeyListHandler: HTTPHandler {
 
     mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
         listing.query.restriction = call.caller.grepRestriction
-        listing.query.consistency =
-            level ?? (call.node.configuration.readConsistency == .one ? .one : .quorum)
+        listing.query.consistency = level
         search(&call, &output)
     }
 
@@ -68,7 +67,8 @@ struct KeyListHandler: HTTPHandler {
 
     private func respond(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         var headers = HTTPHeader.uncachedJSON
-        if listing.query.consistency == .one, call.node.topology?.replicas ?? 1 > 1 {
+        let used = level ?? .init(reading: call.node.configuration.readConsistency)
+        if used == .one, call.node.topology?.replicas ?? 1 > 1 {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
         let body = listing.page.document(isLast: !listing.hasMore)

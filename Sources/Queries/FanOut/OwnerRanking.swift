@@ -20,24 +20,15 @@ struct OwnerRanking {
     var cost = SearchCost()
     /// An owner that is the first choice for one partition, if it is available.
     var pinned: (partition: Partition, owner: NodeID)?
-    /// A planted bug.
-    var hasQuorumsOfOne = false
 
     var epoch: UInt64 { topology?.epoch ?? 0 }
 
-    func quorum(of partition: Partition) -> Int {
-        hasQuorumsOfOne ? 1 : topology?.repliesNeeded(at: .quorum, for: partition) ?? 1
-    }
-
     /// Assigns each partition to the best of its owners. Among owners of equal rank, it takes the
-    /// one that the partition would cost least, and then the preferred one. A partition with too
-    /// few available owners is assigned to none, and returned as `missing`.
-    ///
-    /// - Parameter voters: The owners that count towards a partition's quorum already.
+    /// one that the partition would cost least, and then the preferred one. A partition without
+    /// an available owner is returned as `missing`.
     func assign(
         _ partitions: PartitionSet, to coverage: PartitionFanOut.Coverage,
-        after attempts: PartitionFanOut.Attempts,
-        voters: (Partition) -> [NodeID]
+        after attempts: PartitionFanOut.Attempts
     ) -> (parts: [(owner: NodeID, partitions: PartitionSet)], missing: PartitionSet) {
         guard let topology else { return ([], partitions) }
         let ids = topology.members.map(\.id)
@@ -49,24 +40,15 @@ struct OwnerRanking {
         for partition in partitions.elements {
             var owners = topology.ownerIndexes(of: partition)
             // The destination of a move may lack writes, so it cannot answer alone.
-            if coverage != .quorum, topology.move(of: partition)?.destination != nil {
-                owners.removeLast()
-            }
-            let taken = coverage == .quorum ? voters(partition) : []
+            if topology.move(of: partition)?.destination != nil { owners.removeLast() }
             candidates.removeAll(keepingCapacity: true)
             for member in owners.lazy.map({ Int($0) })
-            where ranks[member] != .unavailable && !taken.contains(ids[member])
+            where ranks[member] != .unavailable
                 && (member != local || canServe(partition, attempts.allowsStale))
             {
                 candidates.append(member)
             }
-            let count =
-                switch coverage {
-                case .oneOwner: 1
-                case .allOwners: max(1, candidates.count)
-                case .quorum: max(0, quorum(of: partition) - taken.count)
-                }
-            guard candidates.count >= count else {
+            guard !candidates.isEmpty else {
                 missing.insert(partition)
                 continue
             }
@@ -76,7 +58,7 @@ struct OwnerRanking {
                 let takesPart = loads[member] > 0 || member == local
                 return (ranks[member].rawValue, takesPart ? loads[member] : cost.ofOwner)
             }
-            for _ in 0..<count {
+            for _ in 0..<(coverage == .oneOwner ? 1 : candidates.count) {
                 var best = 0
                 for index in 1..<candidates.count
                 where price(candidates[index]) < price(candidates[best]) {

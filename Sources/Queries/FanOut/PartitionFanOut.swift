@@ -2,23 +2,22 @@ import GrepvineDistCore
 import GrepvineReplication
 
 /// Divides work on a set of partitions among their owners, and replaces the owners that fail or
-/// decline (rules G2, G5 and C8; docs/design/grep.md).
+/// decline (rule G2; docs/design/grep.md).
 ///
-/// Each partition is at all times in enough shares, or in `uncovered`. Shares are only ever
+/// Each partition is at all times in a share, or in `uncovered`. Shares are only ever
 /// appended, so the caller finds the new ones at the end and keeps its own state under their index.
 ///
-/// Partitions that have moved since their share was made are assigned afresh, and answers from
-/// before the move do not count towards the new quorum.
+/// Partitions that have moved since their share was made are assigned afresh.
 struct PartitionFanOut {
     /// The owners that must answer for each partition.
-    enum Coverage { case oneOwner, allOwners, quorum }
+    enum Coverage { case oneOwner, allOwners }
 
     /// The policy for a partition whose owners have all been tried.
     enum Fallback {
         /// Stale owners are tried again for this long, since the writes that they lack are usually
         /// in flight. Then their data is accepted, and the partition is reported as stale.
         case wait(Duration)
-        /// Stale owners are accepted at once, and then those that have failed are tried again.
+        /// Stale owners are asked at once, and then those that have failed are tried again.
         case widen
     }
 
@@ -46,11 +45,6 @@ struct PartitionFanOut {
         var isOpen: Bool { state == .asked || isDeferred }
         fileprivate var counts: Bool { (state == .asked || state == .answered) && hedgeOf == nil }
 
-        /// Whether the share counts towards the quorum of a partition with its present owners.
-        func votes(on partition: Partition, in topology: Topology?) -> Bool {
-            counts && partitions.contains(partition) && epoch >= topology?.changedAt(partition) ?? 0
-        }
-
         func canResume(in epoch: UInt64) -> Bool {
             if case .deferred(let awaited?) = state { awaited <= epoch } else { false }
         }
@@ -75,8 +69,11 @@ struct PartitionFanOut {
 
     static let maxExcuses = 8
 
-    private(set) var coverage: Coverage
+    private let coverage: Coverage
     private let fallback: Fallback
+    /// Whether the first retry of stale owners has no delay, because a read barrier then brings them
+    /// up to date.
+    var retriesStaleOwnersAtOnce = false
     private(set) var shares: [Share] = []
     /// The partitions whose answers are missing or incomplete, and the reasons for that.
     private(set) var uncovered = PartitionSet()
@@ -96,13 +93,6 @@ struct PartitionFanOut {
         wanted = partitions
         epoch = ranking.epoch
         assign(partitions, to: coverage, after: Attempts(), ranking)
-    }
-
-    /// Begins again with a quorum of each partition. All shares must have been abandoned.
-    mutating func raiseToQuorum(_ ranking: OwnerRanking) {
-        invariant(shares.allSatisfy { $0.state == .abandoned }, rule: "G5", "a share still counts")
-        coverage = .quorum
-        start(wanted, ranking)
     }
 
     /// Adds a share for a node of the caller's choice.
@@ -156,17 +146,9 @@ struct PartitionFanOut {
         reasons.insert(.deadline)
     }
 
-    /// Whether enough owners have answered for each partition that is not reported. The size of a
-    /// quorum is known only if the topology has not changed.
-    func accountsForAllPartitions(in topology: Topology?) -> Bool {
-        var claimed = wanted
-        claimed.subtract(uncovered)
-        if coverage == .quorum, let topology, topology.epoch == epoch {
-            return claimed.elements.allSatisfy { partition in
-                voters(of: partition, in: topology).count
-                    >= topology.repliesNeeded(at: .quorum, for: partition)
-            }
-        }
+    /// Whether an owner has answered for each partition that is not reported.
+    var accountsForAllPartitions: Bool {
+        var claimed = wanted.subtracting(uncovered)
         for share in shares where share.counts { claimed.subtract(share.partitions) }
         return claimed.isEmpty
     }
@@ -192,11 +174,11 @@ extension PartitionFanOut {
         invariant(share.state == .asked && share.hedgeOf == nil, "cannot replace \(share)")
         abandon(index)
         for hedge in hedges { shares[hedge].hedgeOf = nil }
-        // A hedge may run on an owner that has meanwhile taken another place in the quorum.
-        guard hedges.isEmpty || coverage == .quorum else { return }
+        guard hedges.isEmpty else { return }
         var attempts = share.attempts
         attempts.failed += owners
-        assign(share.partitions, to: failoverCoverage, after: attempts, because: reason, ranking)
+        // One owner is enough to replace another, also where all were asked.
+        assign(share.partitions, to: .oneOwner, after: attempts, because: reason, ranking)
     }
 
     /// Reassigns partitions that an owner has declined. The owner is ruled out only if no change of
@@ -223,7 +205,7 @@ extension PartitionFanOut {
             } else {
                 attempts.failed.append(share.owner)
             }
-            return assign(rest, to: failoverCoverage, after: attempts, ranking)
+            return assign(rest, to: .oneOwner, after: attempts, ranking)
         }
         attempts.excuses += 1
         if epoch > ranking.epoch { return postpone(rest, after: attempts, untilEpoch: epoch) }
@@ -235,7 +217,7 @@ extension PartitionFanOut {
         let share = shares[index]
         invariant(share.isDeferred, "a share that is \(share.state) resumes")
         abandon(index)
-        let coverage = share.state == .deferred(untilEpoch: nil) ? failoverCoverage : coverage
+        let coverage: Coverage = share.state == .deferred(untilEpoch: nil) ? .oneOwner : coverage
         assign(share.partitions, to: coverage, after: share.attempts, ranking)
     }
 
@@ -246,8 +228,7 @@ extension PartitionFanOut {
         var attempts = shares[index].attempts
         attempts.failed += owners + [shares[index].owner]
         let (parts, missing) = ranking.assign(
-            shares[index].partitions, to: failoverCoverage, after: attempts
-        ) { voters(of: $0, in: ranking.topology, ignoring: index) }
+            shares[index].partitions, to: .oneOwner, after: attempts)
         guard missing.isEmpty else { return nil }
         return parts.map {
             Share(
@@ -260,22 +241,6 @@ extension PartitionFanOut {
 
     func hedges(of index: Int) -> [Int] { shares.indices.filter { shares[$0].hedgeOf == index } }
 
-    /// One owner is enough to replace another, also where all were asked.
-    private var failoverCoverage: Coverage { coverage == .allOwners ? .oneOwner : coverage }
-
-    private func voters(of partition: Partition, in topology: Topology?, ignoring: Int? = nil)
-        -> [NodeID]
-    {
-        var voters: [NodeID] = []
-        for index in shares.indices
-        where index != ignoring && shares[index].votes(on: partition, in: topology)
-            && !voters.contains(shares[index].owner)
-        {
-            voters.append(shares[index].owner)
-        }
-        return voters
-    }
-
     private mutating func postpone(_ partitions: PartitionSet, after: Attempts, untilEpoch: UInt64?)
     {
         ask(.none, for: partitions, after: after, epoch: epoch)
@@ -287,9 +252,7 @@ extension PartitionFanOut {
         because reason: GrepSummary.IncompleteReason = .unreachable, _ ranking: OwnerRanking
     ) {
         guard !partitions.isEmpty else { return }
-        let (parts, missing) = ranking.assign(partitions, to: coverage, after: attempts) {
-            voters(of: $0, in: ranking.topology)
-        }
+        let (parts, missing) = ranking.assign(partitions, to: coverage, after: attempts)
         for (owner, part) in parts { ask(owner, for: part, after: attempts, epoch: ranking.epoch) }
         guard !missing.isEmpty else { return }
         var next = attempts
@@ -297,6 +260,7 @@ extension PartitionFanOut {
         case .wait(let timeout) where !attempts.stale.isEmpty:
             let since = attempts.staleSince ?? ranking.now
             next = Attempts(failed: attempts.failed, staleSince: since)
+            if retriesStaleOwnersAtOnce, attempts.staleSince == nil { break }
             if ranking.now < since + timeout {
                 return postpone(missing, after: next, untilEpoch: nil)
             }

@@ -4,7 +4,7 @@ import GrepvineScan
 import GrepvineSearch
 
 /// The coordinator's state for one cluster-wide grep: the assignment of partitions to replicas, the
-/// merge of their hits and the client's progress (rules G1–G3 and G5).
+/// merge of their hits and the client's progress (rules G1–G3).
 package final class CoordinatedGrep {
     /// The progress of the search of one share.
     struct ReplicaSearch {
@@ -30,6 +30,8 @@ package final class CoordinatedGrep {
 
     package let id: GrepStreamID
     private(set) var query: GrepQuery
+    /// The level of the read barrier that each replica passes before it searches (rule G5).
+    let level: GrepvineConsistency
     /// The position at which this page starts; nil for the first page.
     let start: GrepPosition?
     let session: UInt64
@@ -43,13 +45,6 @@ package final class CoordinatedGrep {
     var fanOut: PartitionFanOut
     var sources: [ReplicaSearch] = []
     var merger: HitMerger
-    /// At QUORUM, the merged hits that have not been returned yet.
-    var window = ConfirmationWindow()
-    /// The grep that confirms the window.
-    var confirmation: CoordinatedGrep?
-    /// For a confirmation, the hits to confirm and the client's grep.
-    private(set) var confirming: [UnconfirmedHit]?
-    private weak var parent: CoordinatedGrep?
     private var summary = GrepSummary()
     /// The groups of a count so far.
     private var counts: CountTable
@@ -77,62 +72,43 @@ package final class CoordinatedGrep {
     private(set) var isDone = false
 
     private static let batchBytes = 512 << 10
-    private let staleTimeout: Duration
     var batchLimit: BatchLimit
     /// When the client last received a batch.
     var lastReply: Instant
 
     /// - Parameter staleTimeout: How long to wait for owners that are all stale (rule G4).
     init(
-        id: GrepStreamID, query: GrepQuery, start: GrepPosition? = nil, session: UInt64,
+        id: GrepStreamID, query: GrepQuery, level: GrepvineConsistency = .one,
+        start: GrepPosition? = nil, session: UInt64,
         deadline: GrepDeadline, staleTimeout: Duration, batchLimit: BatchLimit,
         hashSeed: UInt64 = 0, now: Instant
     ) {
         self.id = id
         self.query = query
         self.start = start
-        let owners: PartitionFanOut.Coverage =
-            query.options.searchesAllOwners ? .allOwners : .oneOwner
+        self.level = level
         fanOut = PartitionFanOut(
-            query.consistency == .quorum ? .quorum : owners, fallback: .wait(staleTimeout))
+            query.options.searchesAllOwners ? .allOwners : .oneOwner, fallback: .wait(staleTimeout))
+        fanOut.retriesStaleOwnersAtOnce = level != .one
         counts = CountTable(seed: hashSeed)
         merger = HitMerger(sources: 0, order: query.order)
         self.session = session
         self.deadline = deadline
-        self.staleTimeout = staleTimeout
         self.batchLimit = batchLimit
         startedAt = now
         lastUse = now
         lastReply = now
     }
 
-    /// Whether a quorum of each partition is searched, as the query asks or after `raiseToQuorum`.
-    var isAtQuorum: Bool { fanOut.coverage == .quorum }
     /// Whether a search is continued after the last entry merged, instead of the last that it
     /// delivered. The searches of a count must not overlap, because their groups are added up.
-    var resumesAtMerge: Bool { isAtQuorum || query.grouping != nil }
+    var resumesAtMerge: Bool { query.grouping != nil }
     var shares: [PartitionFanOut.Share] { fanOut.shares }
-    /// The client's grep, which is this one unless it is a confirmation.
-    var root: CoordinatedGrep { parent ?? self }
-    /// The grep's confirmation, if it has one, and the grep.
-    var parts: [CoordinatedGrep] { confirmation.map { [$0, self] } ?? [self] }
 
     /// Adds the search of the first share that has none.
     func add(_ source: ReplicaSearch) {
         sources.append(source)
         merger.addSource()
-    }
-
-    /// Continues at QUORUM after the last hit, once all searches have been abandoned. A count
-    /// starts again, because it has merged groups instead of keys and has returned nothing.
-    func raiseToQuorum(_ ranking: OwnerRanking, hashSeed: UInt64) {
-        fanOut.raiseToQuorum(ranking)
-        guard query.grouping != nil else { return }
-        merger = HitMerger(sources: sources.count, order: query.order)
-        for index in sources.indices { merger.finish(index) }
-        counts = CountTable(seed: hashSeed)
-        collectedBytes = 0
-        reservedBytes = 0
     }
 
     /// Adds a replica's batch to the merge. The partitions that it skipped must have been declined.
@@ -143,7 +119,7 @@ package final class CoordinatedGrep {
         if let last = batch.hits.lastPosition(in: query.order) { sources[index].last = last }
         merger.append(batch.hits, from: index)
         sources[index].neededBytes = batch.neededBytes
-        if batch.neededBytes == 0, isAtQuorum || !query.sumsAtOwners,
+        if batch.neededBytes == 0, query.grouping == nil,
             (1...Self.batchBytes).contains(batch.hits.memory)
         {
             sources[index].allowance = min(sources[index].allowance, SearchTask.maxPrefetchBytes)
@@ -171,7 +147,7 @@ package final class CoordinatedGrep {
         query.restriction = query.scope.map(GrepRestriction.init(onReplicas:))
         query.partitions = nil
         query.renewsTimeout = false
-        if isAtQuorum { query.consistency = .quorum }
+        if level == .one { query.consistency = .one }
         query.prepareForCounting()
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
         return query
@@ -211,20 +187,16 @@ package final class CoordinatedGrep {
         var hits = HitList()
         var lastLine = 0
         var lastReported: GrepPosition?
-        let usesWindow = isAtQuorum && confirming == nil
-        while !isFull(hits), !isDone,
-            usesWindow ? window.moveNext(to: &hits) : merger.moveNext(to: &hits)
-        {
+        while !isFull(hits), !isDone, merger.moveNext(to: &hits) {
             entriesTaken += 1
-            if query.grouping != nil, confirming == nil {
+            if query.grouping != nil {
                 count(hits)
                 hits.removeLast()
                 continue
             }
             let totals = hits.entries[hits.count - 1].totals
             let isReported =
-                totals.encodings.isReported && confirming == nil
-                && !query.target.isListing
+                totals.encodings.isReported && !query.target.isListing
             if isReported, totals.matchingLines == 0, !summary.limitReached {
                 summary.count(totals.encodings)
                 lastReported = hits.lastPosition(in: query.order)
@@ -254,21 +226,15 @@ package final class CoordinatedGrep {
             for index in sources.indices where merger.hasBufferedHits(index) {
                 fanOut.report(shares[index].partitions, as: .deadline)
             }
-            fanOut.report(window.partitions, as: .deadline)
         }
-        let isExhausted = merger.isFinished && window.isEmpty
-        if isStopping || isExhausted { isDone = true }
+        if isStopping || merger.isFinished { isDone = true }
         return hits
     }
 
-    /// Adds the only entry of `hits`, which is a group or at QUORUM a document, to the counts.
+    /// Adds the only entry of `hits`, which is a group, to the counts.
     private func count(_ hits: HitList) {
-        if isAtQuorum {
-            hits.forEachLine(ofHit: 0) { counts.add(name: $0.text, $0.number) }
-        } else {
-            let sum = merger.lastSum
-            hits.bytes.withUnsafeBytes { counts.add(name: hits.entries[0].key(in: $0), sum) }
-        }
+        let sum = merger.lastSum
+        hits.bytes.withUnsafeBytes { counts.add(name: hits.entries[0].key(in: $0), sum) }
         collectedBytes = counts.memory
     }
 
@@ -365,57 +331,5 @@ extension CoordinatedGrep {
         return !hedged.contains(index)
             && (!query.options.searchesAllOwners
                 || hedged.allSatisfy { shares[$0].owner == shares[index].owner })
-    }
-}
-
-/// Quorums of a grep's searches (rule G5).
-///
-/// Every search at QUORUM starts after the last key merged. The searches that have not failed
-/// therefore all cover the remaining keys, and a partition has its quorum if enough distinct owners
-/// were assigned it since its owners last changed.
-extension CoordinatedGrep {
-    /// Moves up to one batch of merged hits into the empty window. A hit is confirmed already if a
-    /// quorum found the same version.
-    func fillWindow(in topology: Topology, quorum: (Partition) -> Int) {
-        invariant(
-            window.isEmpty && confirmation == nil, rule: "G5", "unconfirmed hits are replaced")
-        var hits = HitList()
-        var isConfirmed: [Bool] = []
-        var voters: [NodeID] = []
-        while !isFull(hits), hits.count < GrepQuery.maxKeyVersions, merger.moveNext(to: &hits) {
-            let partition = hits.partition(at: hits.count - 1)
-            voters.removeAll(keepingCapacity: true)
-            for index in merger.lastSources
-            where fanOut.shares[index].votes(on: partition, in: topology)
-                && !voters.contains(fanOut.shares[index].owner)
-            {
-                voters.append(fanOut.shares[index].owner)
-            }
-            isConfirmed.append(voters.count >= quorum(partition))
-        }
-        window = ConfirmationWindow(hits, isConfirmed: isConfirmed)
-    }
-
-    /// Creates the grep that confirms these hits. It has no limits of its own.
-    func confirm(_ hits: [UnconfirmedHit], as id: GrepStreamID, now: Instant) -> CoordinatedGrep {
-        var query = query(about: PartitionSet())
-        query.limit = nil
-        query.maxBytes = nil
-        query.maxReplyBytes = nil
-        let grep = CoordinatedGrep(
-            id: id, query: query, start: start, session: session, deadline: deadline,
-            staleTimeout: staleTimeout, batchLimit: batchLimit, now: now)
-        grep.confirming = hits
-        grep.parent = self
-        confirmation = grep
-        return grep
-    }
-
-    /// Applies results that were taken from the confirmation of the window.
-    func apply(_ results: HitList, of confirmation: CoordinatedGrep) {
-        guard !confirmation.isStopping else { return stop() }
-        let missing = confirmation.fanOut.uncovered
-        window.apply(results, in: query.order, isFinal: confirmation.isDone, missing: missing)
-        for reason in confirmation.fanOut.reasons { fanOut.report(missing, as: reason) }
     }
 }

@@ -41,10 +41,24 @@ package struct GrepCoordinator {
         var compiled: CompiledQuery?
     }
 
+    /// A coordinator's request for a search, until the search begins.
+    private struct Opening {
+        let peer: NodeID
+        let request: UInt64
+        var message: GrepOpenMessage
+        let epoch: UInt64
+        let deadline: Instant
+        let span: OpenSpan?
+        /// The partitions that were declined before or by the read barrier.
+        var declined = SkippedPartitions()
+    }
+
     package var streams: [GrepStreamID: CoordinatedGrep] = [:]
     /// The grep and the share of each search that this node has opened or deferred.
     private var searches: [SearchID: (stream: CoordinatedGrep, index: Int)] = [:]
     package var localSearches: [LocalSearchID: LocalSearch] = [:]
+    /// The searches that wait for their read barrier.
+    private var openings: [UInt64: Opening] = [:]
     /// The search of each running slice, by the ID of its task.
     private var slices: [UInt64: LocalSearchID] = [:]
     /// The bytes of the freed segments and slices that local searches held at the last tick.
@@ -53,6 +67,9 @@ package struct GrepCoordinator {
     private var chunkPresence = ChunkPresenceCheck()
 
     package init() {}
+
+    /// The number of greps that this node coordinates for clients.
+    package var clientStreamCount: Int { streams.count }
 
     /// Finds the local search for a coordinator's request. At most one exists, because duplicate
     /// open requests are ignored.
@@ -101,13 +118,13 @@ extension GrepCoordinator {
             return context.reply(.failure(.notApplied(.overloaded, text)), to: request)
         }
         context.metrics.grep.greps += 1
-        if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
         let end = GrepDeadline(
             timeout: deadline ?? context.timeouts.grep, isRenewable: query.renewsTimeout,
             now: context.now.instant)
         let stream = CoordinatedGrep(
-            id: GrepStreamID(context.nextID()), query: query, start: start,
-            session: request.session, deadline: end, staleTimeout: context.timeouts.retry * 2,
+            id: GrepStreamID(context.nextID()), query: query, level: level(of: query, context),
+            start: start, session: request.session, deadline: end,
+            staleTimeout: context.timeouts.retry * 2,
             batchLimit: BatchLimit(maximum: 2 * context.limits.searchBatchSize),
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         stream.pendingRequest = request
@@ -124,22 +141,26 @@ extension GrepCoordinator {
                 isLimitedByMemory: compiled.matcher.prefilter != nil
                     && replica.store.holdsValuesInPlace)
         }
-        open(stream, on: query.partitions ?? PartitionSet(Partition.all), context, replica)
+        streams[stream.id] = stream
+        stream.fanOut.start(
+            query.partitions ?? PartitionSet(Partition.all),
+            ranking(cost: stream.cost, context, replica))
+        openSearches(of: stream, after: nil, context)
+        scheduleTimer(stream, context)
         pump(stream, context, replica)
     }
 
-    private mutating func open(
-        _ stream: CoordinatedGrep, on partitions: PartitionSet, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) {
-        streams[stream.id] = stream
-        stream.fanOut.start(partitions, ranking(cost: stream.cost, context, replica))
-        openSearches(of: stream, after: nil, context)
-        scheduleTimer(stream, context)
+    private func level(of query: GrepQuery, _ context: NodeContext) -> GrepvineConsistency {
+        switch query.consistency {
+        case .one: .one
+        case .quorum: .quorum
+        // A search of all owners asks what any of them has, and not what a quorum has.
+        case nil: query.options.searchesAllOwners ? .one : context.configuration.readConsistency
+        }
     }
 
     private func stream(_ id: GrepStreamID, of session: UInt64) -> CoordinatedGrep? {
-        streams[id].flatMap { $0.session == session && $0.confirming == nil ? $0 : nil }
+        streams[id].flatMap { $0.session == session ? $0 : nil }
     }
 
     /// Handles a client's request for the next batch.
@@ -173,20 +194,20 @@ extension GrepCoordinator {
     /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
     /// needs.
     private mutating func pump(
-        _ part: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
+        _ stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let stream = part.root
         guard let request = stream.pendingRequest else { return }
         var hits = HitList()
         var counted: Int?
         // Counts and unreadable values yield no hits, although more may be buffered.
         while hits.isEmpty, !stream.isDone, counted != stream.entriesTaken {
             counted = stream.entriesTaken
-            if stream.isAtQuorum { confirmHits(of: stream, context, replica) }
             hits = stream.take()
         }
         if stream.isDone {
-            checkCoverage(of: stream, context)
+            costlyInvariant(
+                !stream.fanOut.isFinished || stream.fanOut.accountsForAllPartitions, rule: "G2",
+                "a partition is neither searched nor reported")
             closeStream(stream.id, context)
             return context.reply(finalResponse(of: stream, hits, context), to: request)
         }
@@ -196,14 +217,6 @@ extension GrepCoordinator {
             context.reply(.hits(GrepBatch(stream: stream.id.number, hits: hits)), to: request)
         }
         requestBatches(stream.id, context)
-    }
-
-    private func checkCoverage(of stream: CoordinatedGrep, _ context: NodeContext) {
-        costlyInvariant(
-            !stream.fanOut.isFinished
-                || stream.fanOut.accountsForAllPartitions(in: context.topology),
-            rule: stream.isAtQuorum ? "G5" : "G2",
-            "a partition is neither searched on enough owners nor reported")
     }
 
     /// Returns the last batch. Its summary has the nodes' names and the cursor for the next page.
@@ -255,7 +268,7 @@ extension GrepCoordinator {
     ) {
         guard let stream = streams[id] else { return }
         // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
-        if stream.pendingRequest == nil, stream.confirming == nil,
+        if stream.pendingRequest == nil,
             RequestOrigin(session: stream.session) != .feed,
             max(stream.lastUse, stream.lastReply) + context.timeouts.idleStream
                 <= context.now.instant
@@ -290,7 +303,6 @@ extension GrepCoordinator {
         stream.pendingRequest = nil
         context.budget.release(MemoryHolder(.greps, session: stream.session, number: id.number))
         abandon(Array(stream.sources.indices), of: stream, context)
-        if let confirmation = stream.confirmation { closeStream(confirmation.id, context) }
         costlyInvariant(
             !searches.values.contains { $0.stream === stream }, rule: "G3",
             "a search outlives its grep")
@@ -305,19 +317,17 @@ extension GrepCoordinator {
     }
 }
 
-/// The searches of a grep, one for each share of its `PartitionFanOut` (rules G2 and G5).
+/// The searches of a grep, one for each share of its `PartitionFanOut` (rule G2).
 extension GrepCoordinator {
     func ranking(cost: SearchCost, _ context: NodeContext, _ replica: LocalReplica) -> OwnerRanking
     {
-        var ranking = OwnerRanking(
+        OwnerRanking(
             context, cost: cost,
             isSlow: {
                 context.peers[$0]?.health.isBreakerOpen == true
                     || hedging.isSlow($0, now: context.now.instant)
             },
             canServe: { partition, _ in replica.state(of: partition, context).countsForQuorum })
-        ranking.hasQuorumsOfOne = context.configuration.plantedBugs.contains(.singleReplicaGreps)
-        return ranking
     }
 
     /// Opens a search for each new share. A deferred one holds back the other replicas' hits,
@@ -352,13 +362,11 @@ extension GrepCoordinator {
                 query: stream.query(about: share.partitions))
             message.allowsStale = share.attempts.allowsStale
             message.allowance = allowance
-            // A confirmation is short, and must not fail a grep that was admitted.
-            if stream.confirming == nil { message.charge = stream.charge }
-            message.unconfirmed = stream.confirming?.filter { hit in
-                share.partitions.contains(Partition(of: hit.key))
-                    && after?.precedes(hit.position(in: stream.query.order)) != false
-            }
-            let outer = context.enter(stream.root.span)
+            message.level = stream.level
+            // An owner that has missed many writes is slow to catch up, so others are tried first.
+            message.allowsBehind = stream.level != .one && share.attempts.staleSince != nil
+            message.charge = stream.charge
+            let outer = context.enter(stream.span)
             defer { context.enter(outer) }
             if !context.send(message, id.number, to: share.owner, deadline: stream.deadline.latest)
             {
@@ -411,7 +419,7 @@ extension GrepCoordinator {
                 skipped.stale, of: index, asStale: true, epoch: context.epoch, ranking)
         }
         stream.receive(batch, from: index, now: context.now.instant)
-        stream.root.deadline.recordProgress()
+        stream.deadline.recordProgress()
         resolveHedge(stream, index, batch, context, replica)
         openSearches(of: stream, after: source.last, context)
         pump(stream, context, replica)
@@ -453,7 +461,7 @@ extension GrepCoordinator {
     /// slower replica. A request for a batch that has been sent has no other effect.
     func keepSearchesOpen(of stream: CoordinatedGrep, _ context: NodeContext) {
         // A follower that has stopped reading must not hold the replicas' snapshots.
-        guard stream.root.pendingRequest != nil else { return }
+        guard stream.pendingRequest != nil else { return }
         let now = context.now.instant
         for (index, source) in stream.sources.enumerated()
         where !source.isWaiting && stream.shares[index].isOpen
@@ -499,6 +507,7 @@ extension GrepCoordinator {
     ) {
         for id in searchIDs(where: { $0.owner == owner }) { fail(search: id, context, replica) }
         let orphans = localSearches.filter { $0.value.peer == owner }.keys
+        closeOpenings(context) { $0.peer == owner }
         for id in orphans.sorted(by: { $0.number < $1.number }) { closeSearch(id, context) }
     }
 
@@ -610,198 +619,111 @@ extension GrepCoordinator {
         _ id: SearchID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (stream, index) = searches[id] else { return }
-        let ranking = ranking(cost: stream.cost, context, replica)
-        if prefersQuorum(for: stream.shares[index], of: stream, context) {
-            abandon(Array(stream.sources.indices), of: stream, context)
-            stream.raiseToQuorum(ranking, hashSeed: replica.store.configuration.seed)
-            context.metrics.grep.quorumGreps += 1
-        } else {
-            cancelSearch(index, of: stream, context)
-            stream.fanOut.resume(index, ranking)
-        }
+        cancelSearch(index, of: stream, context)
+        stream.fanOut.resume(index, ranking(cost: stream.cost, context, replica))
         openSearches(of: stream, after: stream.sources[index].last, context)
         pump(stream, context, replica)
-    }
-
-    /// Whether a grep at ONE should continue at QUORUM instead of retrying a deferred search. Nodes
-    /// that keep stalling may never know that they have caught up, but a quorum of them has every
-    /// acknowledged write (rule G5). It scans more, so a grep with a byte limit stays at ONE.
-    private func prefersQuorum(
-        for deferred: PartitionFanOut.Share, of stream: CoordinatedGrep, _ context: NodeContext
-    ) -> Bool {
-        // A quorum is no more likely than one owner to have a version that the client requires.
-        var behind = deferred.partitions
-        for seen in stream.query.atLeast { behind.remove(Partition(of: seen.key)) }
-        guard deferred.attempts.staleSince != nil, !behind.isEmpty, !stream.isAtQuorum,
-            !stream.query.options.searchesAllOwners, stream.fanOut.uncovered.isEmpty,
-            maxBytes(for: stream.query, context) == nil, let topology = context.topology
-        else { return false }
-        // Without a quorum of every partition, stale hits are better than none.
-        let doubtful = Set(doubtfulMembers(context))
-        return topology.partitionsWithoutQuorum { !doubtful.contains($0) }.isEmpty
-    }
-}
-
-/// Grep at QUORUM (rule G5, docs/design/grep.md).
-///
-/// A read quorum of each partition is searched, so one of the replicas has every acknowledged
-/// write. A replica that does not report a hit may have a newer version that does not match, so the
-/// hits on which the quorum disagrees are confirmed by a second grep of only those keys.
-extension GrepCoordinator {
-    /// The number of greps that this node coordinates for clients.
-    package var clientStreamCount: Int { streams.values.count { $0.confirming == nil } }
-
-    /// Confirms merged hits until the first one may be returned, or a replica has to reply.
-    private mutating func confirmHits(
-        of stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        while !stream.window.isReady {
-            if let confirmation = stream.confirmation {
-                guard collect(confirmation, for: stream, context) else { return }
-            } else if !stream.window.isEmpty || !fillWindow(of: stream, context, replica) {
-                return
-            }
-        }
-    }
-
-    /// Fills the window, and starts its confirmation if it needs one. Returns whether there were
-    /// any hits.
-    private mutating func fillWindow(
-        of stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
-    ) -> Bool {
-        guard let topology = context.topology else { return false }
-        let ranking = ranking(cost: stream.cost, context, replica)
-        let skipsConfirmation = context.configuration.plantedBugs.contains(.unconfirmedHits)
-        stream.fillWindow(in: topology) { skipsConfirmation ? 0 : ranking.quorum(of: $0) }
-        guard !stream.window.isEmpty else { return false }
-        let hits = stream.window.unconfirmed
-        guard !hits.isEmpty, !stream.isStopping else { return true }
-        context.metrics.grep.confirmations += 1
-        context.metrics.grep.unconfirmedHits += UInt64(hits.count)
-        let id = GrepStreamID(context.nextID())
-        let confirmation = stream.confirm(hits, as: id, now: context.now.instant)
-        open(confirmation, on: PartitionSet(hits.map { Partition(of: $0.key) }), context, replica)
-        return true
-    }
-
-    /// Applies the results that a confirmation has ready. Returns false if it has to wait.
-    private mutating func collect(
-        _ confirmation: CoordinatedGrep, for stream: CoordinatedGrep, _ context: NodeContext
-    ) -> Bool {
-        let results = confirmation.take()
-        stream.apply(results, of: confirmation)
-        context.metrics.grep.supersededHits += UInt64(results.count)
-        guard confirmation.isDone else { return !results.isEmpty }
-        checkCoverage(of: confirmation, context)
-        stream.confirmation = nil
-        closeStream(confirmation.id, context)
-        return true
-    }
-}
-
-extension LocalReplica {
-    /// Returns the keys of a confirmation whose state here supersedes the hit, by the rules of a
-    /// quorum read. A partition in which the replica cannot tell is added to `skipped`.
-    func newerVersions(
-        than hits: [UnconfirmedHit], in order: GrepQuery.Order,
-        skipped: inout SkippedPartitions,
-        _ context: NodeContext
-    ) -> [NewerVersion] {
-        var versions: [NewerVersion] = []
-        for hit in hits {
-            let partition = Partition(of: hit.key)
-            // Unlike a read, this does not protect the record from eviction.
-            let record = store.find(hit.key)
-            let reply = hit.key.bytes.withUnsafeBytes { readReply($0, record, partition, context) }
-            // A grep does not wait for transactions, nor for their recovery.
-            if reply.isProvisional ? promises.hasProvisionalKeys(in: partition) : reply.isRecovering
-            {
-                skipped.unavailable.insert(partition)
-                skipped.stale.remove(partition)
-            }
-            // Versions up to the stable point were flushed, or deleted and purged (rule T4).
-            let version = reply.state == .absent ? .upperBound(reply.stablePoint) : reply.version
-            guard version > hit.version else { continue }
-            // In an order by time the newer version has its own place, so the hit is withdrawn.
-            if order.rank(of: version.clock) != order.rank(of: hit.version.clock)
-                || order != .key && hit.recordTime != nil
-            {
-                var retraction = NewerVersion(
-                    key: hit.key, version: .upperBound(hit.version.clock), location: nil)
-                retraction.recordTime = hit.recordTime
-                versions.append(retraction)
-                continue
-            }
-            let location = reply.state == .value ? record.map(RecordLocation.init(of:)) : nil
-            versions.append(NewerVersion(key: hit.key, version: version, location: location))
-        }
-        let declined = skipped.partitions
-        return versions.filter { !declined.contains(Partition(of: $0.key)) }
     }
 }
 
 /// The replica side of a grep: searches of this node's data for a local or remote coordinator. The
 /// scan itself runs on the search thread.
 extension GrepCoordinator {
-    /// Starts a search of the requested partitions that this node owns and has up to date, and
-    /// reports the rest as skipped. The minimum key versions that the query requires are checked
-    /// here, and the snapshot that is searched includes them.
+    /// Handles a request for a search, which above ONE first waits for a read barrier (rule G5).
     package mutating func handleGrepOpen(
         _ message: GrepOpenMessage, _ request: UInt64, from peer: NodeID, epoch: UInt64,
         budget: Duration,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard localSearchID(of: peer, request: request) == nil else { return }
+        guard localSearchID(of: peer, request: request) == nil,
+            !openings.values.contains(where: { $0.peer == peer && $0.request == request })
+        else { return }
         // Replying at once shows the coordinator that this node was behind it.
         guard epoch <= context.epoch else {
             let skipped = SkippedPartitions(unavailable: message.partitions)
             let batch = GrepBatchMessage(state: .complete, skipped: skipped)
             return deliver(batch, of: request, to: peer, context)
         }
-        // Each search that was admitted may need a confirmation to finish.
-        let limit = context.limits.maxConcurrentSearches
-        guard localSearches.count / (message.unconfirmed == nil ? 1 : 2) < limit else {
+        guard localSearches.count + openings.count < context.limits.maxConcurrentSearches else {
             return rejectSearch(request, of: peer, context)
-        }
-        var (partitions, skipped) = searchablePartitions(
-            of: message, epoch: epoch, context, replica)
-        let newer = message.unconfirmed.map {
-            replica.newerVersions(than: $0, in: message.query.order, skipped: &skipped, context)
-        }
-        if let newer, newer.allSatisfy({ $0.location == nil }) {
-            let hits = HitList(newer.map(\.retraction))
-            let batch = GrepBatchMessage(state: .complete, skipped: skipped, hits: hits)
-            return deliver(batch, of: request, to: peer, context)
         }
         guard context.compiledQueries.admit(message.query, message.charge, &context.budget) else {
             return rejectSearch(request, of: peer, context)
         }
-        let id = LocalSearchID(context.nextID())
-        let ownGrep = peer == context.id ? searches[SearchID(request)]?.stream : nil
         let span =
             peer == context.id
-            ? ownGrep?.root.span?.child(PeerMessageKind.searchSpanName)
+            ? searches[SearchID(request)]?.stream.span?.child(PeerMessageKind.searchSpanName)
             : context.keepServerSpan()
-        span?.set("grepvine.partitions", partitions.count)
-        localSearches[id] = LocalSearch(
+        var opening = Opening(
             peer: peer, request: request, message: message, epoch: epoch,
-            deadline: context.now.instant + budget,
-            partitions: partitions, skipped: skipped,
-            allowance: message.allowance, lastUse: context.now.instant, span: span
-        )
+            deadline: context.now.instant + budget, span: span)
+        guard context.needsBarrier(at: message.level) else {
+            return startSearch(opening, context, replica)
+        }
+        if !message.allowsBehind, !message.allowsStale {
+            opening.declined.stale = partitionsBehind(among: message.partitions, context, replica)
+        }
+        opening.message.partitions.subtract(opening.declined.stale)
+        opening.message.allowsBehind = true
+        let id = context.nextID()
+        openings[id] = opening
+        let barrier = BarrierRequest(
+            .search(id), for: opening.message.partitions, at: message.level, coordinator: peer,
+            deadline: opening.deadline)
+        context.emit(.barrierRequested(barrier))
+    }
+
+    /// Starts a search whose read barrier has ended.
+    ///
+    /// - Parameter missing: The partitions for which the barrier has found no quorum.
+    package mutating func resumeSearch(
+        _ id: UInt64, without missing: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard var opening = openings.removeValue(forKey: id) else { return }
+        opening.declined.unavailable = missing
+        opening.message.partitions.subtract(missing)
+        startSearch(opening, context, replica)
+    }
+
+    private mutating func closeOpenings(_ context: NodeContext, where isClosed: (Opening) -> Bool) {
+        for id in openings.filter({ isClosed($1) }).keys.sorted() {
+            guard let opening = openings.removeValue(forKey: id) else { continue }
+            opening.span?.end()
+            context.compiledQueries.release(
+                opening.message.query, opening.message.charge, &context.budget)
+        }
+    }
+
+    /// Starts a search of the requested partitions that this node owns and has up to date, and
+    /// reports the rest as skipped. The minimum key versions that the query requires are checked
+    /// here, and the snapshot that is searched includes them.
+    private mutating func startSearch(
+        _ opening: Opening, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let message = opening.message
+        var (partitions, skipped) = searchablePartitions(
+            of: message, epoch: opening.epoch, context, replica)
+        skipped.formUnion(opening.declined)
+        let id = LocalSearchID(context.nextID())
+        opening.span?.set("grepvine.partitions", partitions.count)
+        localSearches[id] = LocalSearch(
+            peer: opening.peer, request: opening.request, message: message, epoch: opening.epoch,
+            deadline: opening.deadline, partitions: partitions, skipped: skipped,
+            allowance: message.allowance, lastUse: context.now.instant, span: opening.span)
         context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
         context.metrics.grep.searches += 1
         var task = makeTask(
             id.number, for: message, in: partitions, of: replica.store.snapshot(),
-            timeout: budget, context, replica)
-        // A later page or a confirmation belongs to a grep that has been counted.
-        if message.after == nil, message.position == nil, message.unconfirmed == nil {
+            timeout: max(.zero, opening.deadline - context.now.instant), context, replica)
+        // A later page belongs to a grep that has been counted.
+        if message.after == nil, message.position == nil {
             let owned = context.topology?.partitions(ownedBy: context.id).count ?? 0
             replica.searchDemand.recordGrep(
                 share: Double(partitions.count) / Double(max(1, owned)), at: context.now.instant)
         }
-        task.newerVersions = newer
-        task.compiled = ownGrep?.compiled.take()
+        if opening.peer == context.id {
+            task.compiled = searches[SearchID(opening.request)]?.stream.compiled.take()
+        }
         task.allowance = message.allowance
         localSearches[id]?.segments = Self.memory(of: task.snapshot)
         context.perform(.search(task))
@@ -843,6 +765,7 @@ extension GrepCoordinator {
             timeout: timeout, maxBytes: maxBytes(for: query, context),
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
+        task.hasExpiringValues = task.hasCollections || replica.store.statistics.expiringKeys > 0
         task.storedPartitions = replica.store.occupiedPartitionCount
         task.hashSeed = replica.store.configuration.seed
         return task
@@ -893,23 +816,17 @@ extension GrepCoordinator {
         of message: GrepOpenMessage, epoch: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) -> SkippedPartitions {
         var skipped = SkippedPartitions()
-        // The destination of a move and a replica that has missed writes count towards a quorum.
-        let isAlone = message.query.consistency == .one
         for partition in message.partitions.elements
         where !replica.state(of: partition, context).countsForQuorum
-            || isAlone && !context.isEstablishedOwner(of: partition)
+            || !context.isEstablishedOwner(of: partition)
             || !context.admits(epoch: epoch, for: partition)
         {
             skipped.unavailable.insert(partition)
         }
         guard !context.configuration.plantedBugs.contains(.staleSearches) else { return skipped }
-        if isAlone, !message.allowsStale, replica.partitions.behindCount > 0 {
-            for partition in message.partitions.elements
-            where replica.state(of: partition, context) == .catchingUp
-                && !skipped.unavailable.contains(partition)
-            {
-                skipped.stale.insert(partition)
-            }
+        if !message.allowsBehind, !message.allowsStale {
+            skipped.stale = partitionsBehind(among: message.partitions, context, replica)
+                .subtracting(skipped.unavailable)
         }
         for seen in message.query.atLeast {
             let partition = Partition(of: seen.key)
@@ -925,6 +842,15 @@ extension GrepCoordinator {
             if !found.isStoredRecord { skipped.missingKeys.append(seen.key) }
         }
         return skipped
+    }
+
+    /// The partitions in which this replica knows that it may have missed writes.
+    private func partitionsBehind(
+        among partitions: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) -> PartitionSet {
+        guard replica.partitions.behindCount > 0 else { return PartitionSet() }
+        return PartitionSet(
+            partitions.elements.filter { replica.state(of: $0, context) == .catchingUp })
     }
 
     /// The lower of the query's and this node's limit on scanned bytes; nil if neither has one.
@@ -960,6 +886,7 @@ extension GrepCoordinator {
     package mutating func handleGrepCancel(
         _ request: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
+        closeOpenings(context) { $0.peer == peer && $0.request == request }
         if let id = localSearchID(of: peer, request: request) { closeSearch(id, context) }
     }
 
@@ -1051,7 +978,7 @@ extension GrepCoordinator.LocalSearch {
     /// Whether the search is worth continuing without its snapshot. One whose reader has stalled is
     /// not; the coordinator opens it again after its last hit.
     fileprivate var mayContinueInSlices: Bool {
-        sliced == nil && message.unconfirmed == nil && (isBatchRequested || lastSent == nil)
+        sliced == nil && (isBatchRequested || lastSent == nil)
     }
 }
 
@@ -1181,14 +1108,14 @@ extension SearchState {
 ///
 /// Each request for a batch carries an allowance. A replica whose next hit is larger discards it
 /// and reports its size, and the coordinator reserves that before it asks again. One holder covers
-/// a grep, its confirmation, the reply collected so far and the batches that replicas prefetch.
+/// a grep, the reply collected so far and the batches that replicas prefetch.
 /// Replicas reserve nothing, so greps on different nodes never wait for each other.
 extension GrepCoordinator {
-    /// Requests the batches that a grep and its confirmation need, once there is memory for them.
+    /// Requests the batches that a grep needs, once there is memory for them.
     package func requestBatches(_ id: GrepStreamID, _ context: NodeContext) {
         guard let stream = streams[id], !context.budget.isWaiting(stream.holder) else { return }
-        let missing = stream.parts.reduce(0) { $0 + $1.missingBytes }
-        let bytes = stream.parts.reduce(missing) { $0 + $1.heldBytes }
+        let missing = stream.missingBytes
+        let bytes = missing + stream.heldBytes
         let holder = stream.holder
         if missing > 0 {
             let isReserved =
@@ -1196,22 +1123,19 @@ extension GrepCoordinator {
                 ? context.budget.reserveIfPossible(bytes, for: holder)
                 : context.reserve(bytes, for: holder, then: .event(.grepMemoryGranted(id)))
             guard isReserved else { return }
-            for part in stream.parts { part.grantMissingBytes() }
+            stream.grantMissingBytes()
         }
         context.budget.hold(bytes, for: holder)
-        for part in stream.parts {
-            for index in part.sourcesToFetch { requestNextBatch(part, index, context) }
-        }
+        for index in stream.sourcesToFetch { requestNextBatch(stream, index, context) }
     }
 
-    /// Brings the holder of a grep or a confirmation up to date.
+    /// Brings the holder of a grep up to date.
     private func countMemory(of stream: CoordinatedGrep, _ context: NodeContext) {
-        context.budget.hold(stream.root.parts.reduce(0) { $0 + $1.heldBytes }, for: stream.holder)
+        context.budget.hold(stream.heldBytes, for: stream.holder)
     }
 
     /// Frees the memory of an idle grep that keeps others waiting.
-    private mutating func checkMemory(of stream: CoordinatedGrep, _ context: NodeContext) {
-        let grep = stream.root
+    private mutating func checkMemory(of grep: CoordinatedGrep, _ context: NodeContext) {
         let now = context.now.instant
         let timeout = ClientEviction.stallTimeout
         guard now - max(grep.lastUse, grep.lastReply) >= timeout else { return }
@@ -1219,11 +1143,11 @@ extension GrepCoordinator {
             guard context.budget.starvation(causedBy: grep.session, at: now) >= timeout
             else { return }
             context.budget.release(grep.holder)
-            restartLargeSearches(of: stream, context)
+            restartLargeSearches(of: grep, context)
         } else if context.budget.isWaiting(grep.holder) {
             guard mayExceed(context.budget, for: grep.session) else { return }
             context.budget.release(grep.holder)
-            for part in grep.parts { part.grantMissingBytes() }
+            grep.grantMissingBytes()
             requestBatches(grep.id, context)
         }
     }
@@ -1258,11 +1182,11 @@ extension GrepCoordinator {
 
 extension CoordinatedGrep {
     fileprivate var holder: MemoryHolder {
-        MemoryHolder(.greps, session: session, number: root.id.number)
+        MemoryHolder(.greps, session: session, number: id.number)
     }
 
     fileprivate var heldBytes: Int {
-        sources.indices.reduce(reservedBytes + window.memory) {
+        sources.indices.reduce(reservedBytes) {
             $0 + batchMemory(of: $1)
         }
     }

@@ -7,8 +7,8 @@ import GrepvineTransport
 package struct GrepOpenMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.grepOpen
     package static let layout = WireLayout(
-        Self.init, \.partitions, \.after, \.position, \.query, \.allowsStale, \.unconfirmed,
-        \.allowance, \.charge)
+        Self.init, \.partitions, \.after, \.position, \.query, \.allowsStale, \.level,
+        \.allowsBehind, \.allowance, \.charge)
 
     var partitions: PartitionSet
     var after: GrepPosition?
@@ -18,14 +18,13 @@ package struct GrepOpenMessage: DecodablePeerMessage, WireStruct, Equatable {
     /// Whether the replica should also search partitions in which it may have missed writes. Set
     /// when no better replica is available.
     var allowsStale = false
-    /// For a confirmation, the hits to confirm, in order. The replica replies only for keys of
-    /// which it has a newer version (rule G5).
-    var unconfirmed: [UnconfirmedHit]?
+    /// The level of the read barrier that precedes the search (rule G5).
+    var level = GrepvineConsistency.one
+    /// Whether that barrier should also cover partitions in which the replica has missed writes.
+    var allowsBehind = false
     /// The maximum size of the first batch; nil for no limit.
     var allowance: Int?
     var charge = QueryCharge()
-
-    package var isValid: Bool { unconfirmed?.count ?? 0 <= GrepQuery.maxKeyVersions }
 }
 
 /// A batch of one replica's hits in order, with the partitions that it did not search.
@@ -64,18 +63,7 @@ package struct GrepNextMessage: DecodablePeerMessage, WireStruct {
 
 extension SearchState: WireValue {}
 
-extension UnconfirmedHit: WireStruct {
-    static let layout = WireLayout(
-        Self.init(key:version:recordTime:), \.key, \.version, \.recordTime)
-}
-
-extension RecordTime: WireValue {
-    package func write(to body: inout ByteWriter) { nanoseconds.write(to: &body) }
-
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try body.read(Int64.self, Self.init(nanoseconds:))
-    }
-}
+extension GrepvineConsistency: WireValue {}
 
 extension GrepPosition: WireValue {
     package func write(to body: inout ByteWriter) {

@@ -104,7 +104,7 @@ struct SlicedSearch {
             var hit = Hit(
                 position: position, list: list,
                 isTruncated: report.isTruncated && index == report.hits.count - 1)
-            if query.sumsAtOwners, let same = hits.first, !position.precedes(same.position) {
+            if query.grouping != nil, let same = hits.first, !position.precedes(same.position) {
                 hit.list = Self.sum(of: same, hit)
                 hitBytes -= hits.removeFirst().bytes
             }

@@ -18,9 +18,9 @@ final class KeyPage {
         var coversMoved = false
         /// Whether the page ends with its first partition, even if it is not full.
         var isSinglePartition = false
-        /// Whether a read quorum lists each partition (rule C8). The page then consists of whole
-        /// partitions, because each owner has its own order within a partition.
-        var isAtQuorum = false
+        /// Whether the page is for a transaction or FLUSHDB (rule C8), and so consists of whole
+        /// partitions.
+        var isForTransaction = false
         /// Whether the scan covers the partitions of other masters in cluster mode.
         var coversAllMasters = false
     }
@@ -44,16 +44,18 @@ final class KeyPage {
     var first: Partition { cursor.partition }
     var partitions: ArraySlice<Partition> { Partition.all[Int(first.number)...Int(last.number)] }
 
-    /// The page's keys in the order of their partitions, or at QUORUM sorted and without copies.
+    /// The page's keys in the order of their partitions, or for a transaction sorted and distinct.
     var mergedKeys: [GrepvineKey] {
-        if request.isAtQuorum { return Set(keys).filter { Partition(of: $0) <= last }.sorted() }
+        if request.isForTransaction {
+            return Set(keys).filter { Partition(of: $0) <= last }.sorted()
+        }
         return keys.map { (partition: Partition(of: $0), key: $0) }
             .filter { $0.partition <= last }.sorted { $0.partition < $1.partition }.map(\.key)
     }
 
     /// Whether the cursor has a position that is valid in the owner's present order of keys.
     func isIssuer(_ owner: NodeID, _ context: NodeContext) -> Bool {
-        cursor.position != 0 && !request.isAtQuorum
+        cursor.position != 0 && !request.isForTransaction
             && context.bootEpoch(of: owner).map { ScanCursor.orderID(of: owner, since: $0) }
                 == cursor.orderID
     }
@@ -68,9 +70,9 @@ final class KeyPage {
         if keys.isEmpty { keys = result.keys } else { keys += result.keys }
         guard result.cursor != 0 else { return nil }
         let next = max(first, KeyHash(bits: result.cursor).partition)
-        if next > first, request.isAtQuorum || result.cursor == ScanCursor.start(of: next) {
+        if next > first, request.isForTransaction || result.cursor == ScanCursor.start(of: next) {
             end(before: next)
-        } else if request.isAtQuorum {
+        } else if request.isForTransaction {
             last = first
             return result.cursor
         } else if next <= last {

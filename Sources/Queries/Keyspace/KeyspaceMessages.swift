@@ -5,7 +5,8 @@ package import GrepvineStorage
 /// Requests the number of live keys in a set of partitions, a page of their keys, or their totals.
 package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.keys
-    package static let layout = WireLayout(Self.init, \.query, \.allowsStale, \.isForQuorum)
+    package static let layout = WireLayout(
+        Self.init, \.query, \.allowsStale, \.isForTransaction, \.level)
 
     enum Query: Equatable, WireValue {
         case count(PartitionSet)
@@ -50,8 +51,18 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable
     /// Whether an owner that may have missed writes should reply anyway. Set when no up-to-date
     /// owner is available.
     var allowsStale = false
-    /// Whether the reply counts towards a quorum, so that the rules of a read decide who may reply.
-    var isForQuorum = false
+    /// Whether the keys decide what is written, so that the rules of a read decide who may reply.
+    var isForTransaction = false
+    /// The level of the read barrier that precedes the answer (rule G5).
+    var level = GrepvineConsistency.one
+}
+
+/// The reply of an owner whose read barrier has found no quorum for some of the partitions.
+package struct KeyspaceDeclineMessage: DecodablePeerMessage, WireStruct, Equatable {
+    package static let kind = PeerMessageKind.keysDeclined
+    package static let layout = WireLayout(Self.init, \.partitions)
+
+    var partitions: PartitionSet
 }
 
 extension KeyspaceQueryResult: DecodablePeerMessage, WireStruct {

@@ -13,6 +13,8 @@ final class KeyspaceQuery {
     }
 
     let request: RequestID
+    /// The level of the read barrier that each owner passes first; ONE if it needs none.
+    let level: GrepvineConsistency
     let deadline: Instant
     private(set) var work: Work
     var fanOut: PartitionFanOut
@@ -26,22 +28,36 @@ final class KeyspaceQuery {
     private var ready: [Int] = []
     private var knownShares = 0
 
-    init(_ work: Work, _ request: RequestID, isAtQuorum: Bool = false, deadline: Instant) {
+    init(_ work: Work, _ request: RequestID, at level: GrepvineConsistency, deadline: Instant) {
+        self.level = level
         self.work = work
         self.request = request
         self.deadline = deadline
-        fanOut = PartitionFanOut(isAtQuorum ? .quorum : .oneOwner, fallback: .widen)
+        fanOut = PartitionFanOut(.oneOwner, fallback: .widen)
     }
 
     var statistics: StatisticsQuery? {
         if case .statistics(let query, _, _) = work { query } else { nil }
     }
 
+    var isForTransaction: Bool {
+        if case .page(let page) = work { page.request.isForTransaction } else { false }
+    }
+
+    /// Whether the next step of a share waits for a read barrier. A replica only moves forward, so
+    /// the barrier of the first step holds for the others.
+    func needsBarrier(_ index: Int) -> Bool {
+        level != .one && cursors[index] == nil && !fanOut.shares[index].partitions.isEmpty
+    }
+
+    /// Makes the step of a share due again.
+    func repeatStep(of index: Int) { ready.append(index) }
+
     /// A partition without owners that makes the query fail. Statistics report such partitions, and
     /// a SCAN fails only when its cursor reaches one.
     var blockingPartition: Partition? {
         guard statistics == nil, let partition = fanOut.uncovered.elements.first else { return nil }
-        guard case .page(let page) = work, !page.request.isAtQuorum else { return partition }
+        guard case .page(let page) = work, !page.request.isForTransaction else { return partition }
         return partition == page.first ? partition : nil
     }
 
@@ -71,7 +87,7 @@ final class KeyspaceQuery {
             }
         return KeyspaceQueryMessage(
             query: query, allowsStale: share.attempts.allowsStale,
-            isForQuorum: fanOut.coverage == .quorum)
+            isForTransaction: isForTransaction, level: needsBarrier(index) ? level : .one)
     }
 
     /// Adds the result of a step, and finishes its share or makes the next step due.
@@ -83,7 +99,7 @@ final class KeyspaceQuery {
             cursors[index] = page.add(reply, from: share.owner)
             fanOut.retire { $0 > page.last }
         case .statistics(let query, var result, var partial):
-            if reply.count > 0 { result.reasons.insert(.stale) }
+            if reply.count > 0, level == .one { result.reasons.insert(.stale) }
             var totals = partial.removeValue(forKey: index) ?? PrefixStatistics()
             totals.add(reply.totals)
             totals.ranking.add(reply.ranking)

@@ -10,9 +10,14 @@ package struct KeyspaceQueryCoordinator {
     /// Until when SCAN covers each partition whose owners changed while this node was its master.
     private var formerMasterUntil: [Partition: Instant] = [:]
 
+    /// The requests that this node answers as an owner once their read barrier has ended.
+    private var waitingAnswers:
+        [UInt64: (message: KeyspaceQueryMessage, request: UInt64, peer: NodeID, epoch: UInt64)] =
+            [:]
+
     package init() {}
 
-    package var pendingCount: Int { pendingQueries.count }
+    package var pendingCount: Int { pendingQueries.count + waitingAnswers.count }
 
     private var pendingQueries: [KeyspaceQuery] {
         var seen: Set<ObjectIdentifier> = []
@@ -27,15 +32,22 @@ extension KeyspaceQueryCoordinator {
     private func ranking(for query: KeyspaceQuery, _ context: NodeContext, _ replica: LocalReplica)
         -> OwnerRanking
     {
-        let isForQuorum = query.fanOut.coverage == .quorum
+        let isForTransaction = query.isForTransaction
         var ranking = OwnerRanking(context, cost: .ofMessages) {
-            replica.canList($0, allowsStale: $1, isForQuorum: isForQuorum, context)
+            replica.canList($0, allowsStale: $1, isForTransaction: isForTransaction, context)
         }
-        ranking.hasQuorumsOfOne = context.configuration.plantedBugs.contains(.singleOwnerListings)
         if case .page(let page) = query.work, let issuer = issuer(of: page, context) {
             ranking.pinned = (page.first, issuer)
         }
         return ranking
+    }
+
+    /// Returns the level of a query's read barriers, which is ONE if the owners need none.
+    private func barrierLevel(_ requested: GrepvineConsistency?, _ context: NodeContext)
+        -> GrepvineConsistency
+    {
+        let level = requested ?? context.configuration.readConsistency
+        return context.needsBarrier(at: level) ? level : .one
     }
 
     private mutating func start(
@@ -65,7 +77,8 @@ extension KeyspaceQueryCoordinator {
         of index: Int, in query: KeyspaceQuery, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let share = query.fanOut.shares[index]
-        if share.owner == context.id, query.statistics == nil {
+        let isDirect = share.owner == context.id && !query.needsBarrier(index)
+        if isDirect, query.statistics == nil {
             return takeLocalStep(of: index, in: query, context, replica)
         }
         let id = KeyspaceStepID(context.nextID())
@@ -74,7 +87,7 @@ extension KeyspaceQueryCoordinator {
         let remaining = query.deadline - context.now.instant
         // An owner normally replies within milliseconds, so another is tried after this interval.
         var delay = context.timeouts.retry
-        if share.owner == context.id {
+        if isDirect {
             // Statistics take many steps, between which this node serves other requests.
             delay = .milliseconds(1)
         } else if !share.isDeferred {
@@ -100,31 +113,52 @@ extension KeyspaceQueryCoordinator {
         _ reply: KeyspaceQueryResult, epoch: UInt64, from index: Int, to query: KeyspaceQuery,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let share = query.fanOut.shares[index]
-        var isUsable = reply != .rejected
-        // A further step would be admitted in the new epoch, and so mix two quorums (rule C8).
-        if case .page(let page) = query.work, page.request.isAtQuorum, reply.cursor != 0,
-            KeyHash(bits: reply.cursor).partition == page.first
-        {
-            isUsable = isUsable && context.admits(epoch: share.epoch, for: page.first)
-        }
-        guard !isUsable else { return query.add(reply, from: index) }
-        if epoch < context.epoch { context.sendTopology(to: share.owner) }
+        guard reply == .rejected else { return query.add(reply, from: index) }
+        decline(
+            query.fanOut.shares[index].partitions, of: index, epoch: epoch, query, context, replica)
+    }
+
+    /// Reassigns some partitions of a share, and asks its owner again for the rest.
+    private func decline(
+        _ partitions: PartitionSet, of index: Int, epoch: UInt64, _ query: KeyspaceQuery,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        if epoch < context.epoch { context.sendTopology(to: query.fanOut.shares[index].owner) }
         query.wasDeclined = true
         query.fanOut.decline(
-            share.partitions, of: index, asStale: true, epoch: epoch,
+            partitions, of: index, asStale: true, epoch: epoch,
             ranking(for: query, context, replica))
-        query.fanOut.abandon(index)
+        if query.fanOut.shares[index].partitions.isEmpty {
+            query.fanOut.abandon(index)
+        } else {
+            query.repeatStep(of: index)
+        }
+    }
+
+    /// Ends the step to which a reply belongs. Returns nil if none waits for this peer.
+    private mutating func takeStep(_ id: KeyspaceStepID, of peer: NodeID)
+        -> (query: KeyspaceQuery, share: Int)?
+    {
+        guard let (query, index) = steps[id], query.fanOut.shares[index].owner == peer,
+            query.fanOut.shares[index].state == .asked
+        else { return nil }
+        return steps.removeValue(forKey: id)
+    }
+
+    package mutating func handleDecline(
+        _ message: KeyspaceDeclineMessage, _ id: KeyspaceStepID, from peer: NodeID, epoch: UInt64,
+        _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard let (query, index) = takeStep(id, of: peer) else { return }
+        decline(message.partitions, of: index, epoch: epoch, query, context, replica)
+        advance(query, context, replica)
     }
 
     package mutating func handleKeysReply(
         _ reply: KeyspaceQueryResult, _ id: KeyspaceStepID, from peer: NodeID, epoch: UInt64,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let (query, index) = steps[id], query.fanOut.shares[index].owner == peer,
-            query.fanOut.shares[index].state == .asked
-        else { return }
-        steps[id] = nil
+        guard let (query, index) = takeStep(id, of: peer) else { return }
         apply(reply, epoch: epoch, from: index, to: query, context, replica)
         advance(query, context, replica)
     }
@@ -136,7 +170,7 @@ extension KeyspaceQueryCoordinator {
         guard let (query, index) = steps.removeValue(forKey: id) else { return }
         let share = query.fanOut.shares[index]
         if share.isOpen, context.now.instant < query.deadline {
-            if share.owner == context.id {
+            if share.owner == context.id, !query.needsBarrier(index) {
                 takeLocalStep(of: index, in: query, context, replica)
             } else if share.isDeferred {
                 query.fanOut.resume(index, ranking(for: query, context, replica))
@@ -180,8 +214,8 @@ extension KeyspaceQueryCoordinator {
         }
         if !waiting.isEmpty { query.fanOut.stop() }
         costlyInvariant(
-            query.fanOut.accountsForAllPartitions(in: context.topology), rule: "C8",
-            "a query ends without enough answers for a partition")
+            query.fanOut.accountsForAllPartitions, rule: "C8",
+            "a query ends without an answer for a partition")
         switch query.work {
         case .statistics(let statistics, var result, _):
             result.reasons.formUnion(query.fanOut.reasons)
@@ -206,8 +240,9 @@ extension KeyspaceQueryCoordinator {
         _ query: KeyspaceQuery, at partition: Partition, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard case .page(let page) = query.work, page.request.isAtQuorum else {
-            let text = "partition \(partition) has no reachable replica; try again later"
+        guard case .page(let page) = query.work, page.request.isForTransaction else {
+            let lack = query.level == .one ? "no reachable replica" : "too few reachable replicas"
+            let text = "partition \(partition) has \(lack); try again later"
             return context.reply(.failure(.notApplied(.unavailable, text)), to: query.request)
         }
         // An owner declines its whole share if one partition is recovering. After a removal, that
@@ -262,10 +297,14 @@ extension KeyspaceQueryCoordinator {
         }
     }
 
+    /// - Parameter level: The client's read consistency; nil for the cluster's.
     package mutating func count(
-        _ request: RequestID, _ context: NodeContext, _ replica: LocalReplica
+        at level: GrepvineConsistency?, _ request: RequestID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
-        let query = KeyspaceQuery(.count(0), request, deadline: context.operationDeadline)
+        let query = KeyspaceQuery(
+            .count(0), request, at: barrierLevel(level, context),
+            deadline: context.operationDeadline)
         start(query, on: Partition.all.filter { isInScope($0, context, replica) }, context, replica)
     }
 
@@ -275,23 +314,27 @@ extension KeyspaceQueryCoordinator {
     package mutating func scan(
         from cursor: UInt64, limit: Int, kind: UInt8? = nil, prefixes: KeyPrefixes? = nil,
         coversMoved: Bool = false,
-        isSinglePartition: Bool = false, _ request: RequestID,
+        isSinglePartition: Bool = false, at level: GrepvineConsistency?, _ request: RequestID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         let scan = KeyPage.Request(
             limit: min(limit, LocalKeyPage.maxKeys), kind: kind, prefixes: prefixes,
             coversMoved: coversMoved, isSinglePartition: isSinglePartition)
         guard let page = page(of: scan, from: cursor, request, context, replica) else { return }
-        let remaining = listLocally(page, context, replica)
+        let level = barrierLevel(level, context)
+        let remaining =
+            level == .one
+            ? listLocally(page, context, replica) : likelyPartitions(of: page, context, replica)
         guard !remaining.isEmpty else {
             return reply(page.keys, of: page, to: request, context, replica)
         }
-        let query = KeyspaceQuery(.page(page), request, deadline: context.operationDeadline)
+        let query = KeyspaceQuery(
+            .page(page), request, at: level, deadline: context.operationDeadline)
         start(query, on: remaining, context, replica)
     }
 
     /// Replies with a page of the selected keys that includes every key acknowledged at QUORUM. It
-    /// can also contain deleted keys, and keys that only share one of the prefixes.
+    /// can also contain keys that only share one of the prefixes.
     ///
     /// - Parameter cursor: 0, or the cursor of the previous page.
     package mutating func listAtQuorum(
@@ -301,7 +344,7 @@ extension KeyspaceQueryCoordinator {
     ) {
         let scan = KeyPage.Request(
             limit: min(selection.window?.minKeys ?? .max, LocalKeyPage.maxKeys), prefixes: prefixes,
-            isAtQuorum: true,
+            isForTransaction: true,
             coversAllMasters: selection.pattern == nil)
         let first = Int(selection.window?.first.number ?? 0)
         guard let page = page(of: scan, from: cursor, first: first, request, context, replica)
@@ -313,7 +356,9 @@ extension KeyspaceQueryCoordinator {
         _ page: KeyPage, _ request: RequestID, until deadline: Instant, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        let query = KeyspaceQuery(.page(page), request, isAtQuorum: true, deadline: deadline)
+        let isPlanted = context.configuration.plantedBugs.contains(.singleOwnerListings)
+        let level = barrierLevel(isPlanted ? .one : .quorum, context)
+        let query = KeyspaceQuery(.page(page), request, at: level, deadline: deadline)
         let partitions = page.partitions.filter {
             isInScope($0, of: page.request, context, replica)
         }
@@ -386,7 +431,7 @@ extension KeyspaceQueryCoordinator {
             }
             let isLocal =
                 (partition != first || source == context.id)
-                && replica.canList(partition, allowsStale: false, isForQuorum: false, context)
+                && replica.canList(partition, allowsStale: false, isForTransaction: false, context)
             if isLocal { localCount += 1 } else { remaining.append(partition) }
             return isLocal
         }
@@ -399,6 +444,29 @@ extension KeyspaceQueryCoordinator {
         }
         _ = page.add(KeyspaceQueryResult(keys: keys.keys, cursor: resume ?? 0), from: context.id)
         return remaining
+    }
+
+    /// Returns the partitions of a page for which read barriers are needed. Without a filter, the
+    /// page ends after about twice as many as should fill it.
+    private func likelyPartitions(of page: KeyPage, _ context: NodeContext, _ replica: LocalReplica)
+        -> [Partition]
+    {
+        let scan = page.request
+        let keys = replica.store.liveKeys
+        var count = Partition.count
+        if scan.prefixes == nil, scan.kind == nil, keys > 0 {
+            count = 2 * scan.limit * replica.quorumPartitions(context).count / keys + 8
+        }
+        var likely: [Partition] = []
+        for partition in page.partitions
+        where partition == page.first || isInScope(partition, of: scan, context, replica) {
+            guard likely.count < count else {
+                page.end(before: partition)
+                break
+            }
+            likely.append(partition)
+        }
+        return likely
     }
 
     /// The number of keys that this node contributes to a page: its share of the partitions, but
@@ -459,7 +527,7 @@ extension KeyspaceQueryCoordinator {
         let timeout = min(deadline.map { $0 * 0.9 } ?? context.timeouts.grep, .seconds(600))
         let pending = KeyspaceQuery(
             .statistics(query, result: PrefixStatistics(), partial: [:]), request,
-            deadline: context.now.instant + timeout)
+            at: barrierLevel(nil, context), deadline: context.now.instant + timeout)
         for member in context.topology?.members ?? [] where query.limit > 0 {
             pending.fanOut.ask(member.id, for: PartitionSet(), epoch: context.epoch)
         }
@@ -489,10 +557,41 @@ extension KeyspaceQueryCoordinator {
     /// because the partitions may have moved away from it.
     package mutating func handleKeys(
         _ message: KeyspaceQueryMessage, _ id: UInt64, from peer: NodeID, epoch: UInt64,
-        _ context: NodeContext,
+        deadline: Instant?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        guard context.needsBarrier(at: message.level),
+            canServe(message, epoch: epoch, context, replica)
+        else {
+            _ = context.send(serve(message, epoch: epoch, context, replica), id, to: peer)
+            return
+        }
+        let number = context.nextID()
+        waitingAnswers[number] = (message, id, peer, epoch)
+        let barrier = BarrierRequest(
+            .keyspace(number), for: PartitionSet(message.query.partitions), at: message.level,
+            coordinator: peer, deadline: deadline ?? context.operationDeadline)
+        context.emit(.barrierRequested(barrier))
+    }
+
+    /// Answers a query whose read barrier has ended.
+    ///
+    /// - Parameter missing: The partitions for which the barrier has found no quorum.
+    package mutating func resumeAnswer(
+        _ number: UInt64, without missing: PartitionSet, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        _ = context.send(serve(message, epoch: epoch, context, replica), id, to: peer)
+        guard let waiting = waitingAnswers.removeValue(forKey: number) else {
+            invariantFailure(rule: "G5", "the barrier \(number) ends twice")
+        }
+        guard missing.isEmpty else {
+            let decline = KeyspaceDeclineMessage(partitions: missing)
+            _ = context.send(decline, waiting.request, to: waiting.peer)
+            return
+        }
+        var message = waiting.message
+        message.allowsStale = true
+        let result = serve(message, epoch: waiting.epoch, context, replica)
+        _ = context.send(result, waiting.request, to: waiting.peer)
     }
 
     /// Returns the result of a query, or `rejected` if this node cannot serve all its partitions.
@@ -500,15 +599,21 @@ extension KeyspaceQueryCoordinator {
         _ message: KeyspaceQueryMessage, epoch: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> KeyspaceQueryResult {
-        let isServed =
-            (epoch <= context.epoch || message.query.partitions.isEmpty)
-            && message.query.partitions.allSatisfy {
-                (!message.isForQuorum || context.admits(epoch: epoch, for: $0))
-                    && replica.canList(
-                        $0, allowsStale: message.allowsStale, isForQuorum: message.isForQuorum,
-                        context)
+        canServe(message, epoch: epoch, context, replica)
+            ? answer(message.query, context, replica) : .rejected
+    }
+
+    private func canServe(
+        _ message: KeyspaceQueryMessage, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> Bool {
+        let partitions = message.query.partitions
+        return (epoch <= context.epoch || partitions.isEmpty)
+            && partitions.allSatisfy {
+                replica.canList(
+                    $0, allowsStale: message.allowsStale,
+                    isForTransaction: message.isForTransaction, context)
             }
-        return isServed ? answer(message.query, context, replica) : .rejected
     }
 
     private func answer(
@@ -544,15 +649,16 @@ extension KeyspaceQueryCoordinator {
 }
 
 extension LocalReplica {
-    /// Whether this node may count or list the keys of a partition, alone or as part of a quorum.
+    /// Whether this node may count or list the keys of a partition.
     ///
     /// - Parameter allowsStale: Whether it may have missed writes, and so may list deleted keys.
     fileprivate func canList(
-        _ partition: Partition, allowsStale: Bool, isForQuorum: Bool, _ context: NodeContext
+        _ partition: Partition, allowsStale: Bool, isForTransaction: Bool, _ context: NodeContext
     ) -> Bool {
         let state = state(of: partition, context)
         guard allowsStale ? state.countsForQuorum : state == .inSync else { return false }
-        guard isForQuorum else { return context.isEstablishedOwner(of: partition) }
+        guard context.isEstablishedOwner(of: partition) else { return false }
+        guard isForTransaction else { return true }
         // The expiry of keys depends on the cluster time.
         return (context.isSoleOwner || context.time.isKnown)
             && !promises.hasProvisionalKeys(in: partition)

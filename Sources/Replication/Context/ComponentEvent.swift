@@ -45,6 +45,10 @@ package enum ComponentEvent {
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(SearchID)
     case grepMemoryGranted(GrepStreamID)
+    /// A query needs this replica to reflect a read quorum.
+    indirect case barrierRequested(BarrierRequest)
+    /// This replica reflects a read quorum of the query's partitions, except the given ones.
+    indirect case barrierPassed(BarrierRequest.Waiter, without: PartitionSet)
 
     // Events about individual keys.
     case read([QuorumReadRequest])

@@ -1,4 +1,4 @@
-/// Identifies a grep, or the confirmation of its hits, on its coordinator.
+/// Identifies a grep on its coordinator.
 package struct GrepStreamID: Hashable {
     package let number: UInt64
     package init(_ number: UInt64) { self.number = number }

@@ -31,6 +31,11 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// DBSIZE and SCAN: requests a key count or one page of keys.
     case keys = 52
     case keysReply = 53
+    /// Names the partitions of a `keys` request for which the owner has found no quorum.
+    case keysDeclined = 142
+    /// The read barrier of a query: compares digests, lists versions or fetches records.
+    case barrier = 140
+    case barrierReply = 141
     /// Key rotation: the IDs of a node's gossip keys (`keyringState`), or its encrypted keyring
     /// (`keyringOffer`), a `KeyringEnvelope` that only the runtime can decrypt.
     case keyringState = 56

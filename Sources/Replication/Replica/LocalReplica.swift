@@ -970,6 +970,8 @@ extension LocalReplica {
 
     package func setDigestSecret(_ secret: SipHash.Key) { store.setDigestSecret(secret) }
 
+    func keepDigestHistory(_ isKept: Bool) { store.keepDigestHistory(isKept) }
+
     package var keyChanges: KeyChangeBuffer {
         get { store.keyChanges }
         _modify { yield &store.keyChanges }

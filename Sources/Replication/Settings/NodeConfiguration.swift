@@ -160,10 +160,8 @@ public struct NodeConfiguration: Sendable {
         /// An owner runs a search although it lacks a version that the client has seen (violates
         /// G4).
         case staleSearches
-        /// A grep at QUORUM returns every hit of any replica that it searches (violates G5).
-        case unconfirmedHits
-        /// A grep at QUORUM searches one replica of each partition (violates G5).
-        case singleReplicaGreps
+        /// An owner answers greps and listings at QUORUM without a read barrier (violates G5).
+        case unvouchedQueries
         /// An owner accepts writes older than the ballot that it has promised (violates C2).
         case forgottenPromises
         /// An owner stores a copy of a conditional accept that it has refused (violates C14).

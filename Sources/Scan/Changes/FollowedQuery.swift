@@ -36,7 +36,7 @@ final class FollowedQuery {
         query.maxBytes = nil
         query.maxReplyBytes = nil
         query.atLeast = []
-        query.consistency = .one
+        query.consistency = nil
         query.options.searchesAllOwners = false
         query.restriction = query.scope.map { GrepRestriction(onReplicas: $0) }
         return query

@@ -5,7 +5,6 @@ import GrepvineStorage
 /// Counts the hits of a search in the groups of a `GrepGrouping` (docs/design/grep.md).
 struct HitCounter {
     var table: CountTable
-    private var block: [UInt8] = []
     /// Whether the groups are JSON values, for which the counter reads the documents.
     let readsValues: Bool
     /// Whether the groups are matches, for which the counter reads the lines of the hits.
@@ -108,29 +107,9 @@ struct HitCounter {
         }
         tally(outcome)
     }
-
-    /// Empties the table into a hit of `record`. Each line has a group's name, and its count as the
-    /// line number.
-    mutating func moveGroups(of record: RecordView, to hits: inout HitList) {
-        table.forEachName(isSorted: false) { name, count in
-            HitLineCodec.append(
-                number: count, offset: 0, text: name, isMatch: true, matches: PackedMatches(),
-                hasLineFeed: true, to: &block)
-        }
-        _ = block.withUnsafeBytes {
-            hits.append(
-                key: record.key, version: record.version, .init(matchingLines: 1), lines: $0)
-        }
-        block.removeAll(keepingCapacity: block.count < 4096)
-        table.removeAll()
-    }
 }
 
 extension GrepQuery {
-    /// Whether each owner sends the sums of its groups. At QUORUM it sends the groups of each
-    /// document instead, because the coordinator must choose among the document's versions.
-    package var sumsAtOwners: Bool { grouping != nil && consistency == .one }
-
     /// Asks for just the hits that the grouping needs. The limit applies to the final groups.
     package mutating func prepareForCounting() {
         switch grouping {

@@ -24,7 +24,8 @@ struct GrepBench {
     func run() async throws -> ExitCode {
         let values = invocation.values
         let console = invocation.console
-        guard let level = GrepQuery.Consistency((values[.consistency] ?? .one).rawValue) else {
+        let level = values[.consistency].flatMap { GrepQuery.Consistency($0.rawValue) }
+        guard level != nil || values[.consistency] == nil else {
             throw CommandError("--consistency must be ONE or QUORUM with --grep")
         }
         var rows = [

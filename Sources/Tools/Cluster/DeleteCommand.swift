@@ -43,18 +43,9 @@ extension Command {
         if let problem = selection.databaseProblem {
             throw CommandError("\(problem); nothing was deleted")
         }
-        var pages = try KeyPager(values, fromAllOwners: true)
+        var pages = try KeyPager(deleting: values)
         guard values[.confirmDelete] else { return try await invocation.dryRun() }
-        let remaining = try KeyPager(values, consistency: .quorum)
-        try await invocation.cluster.use { client in
-            try await deletion.run(&pages, client)
-            // The owners that replied may have been fewer than a quorum, and lagging behind.
-            guard deletion.failures.isEmpty, pages.gaps.missing.isEmpty,
-                deletion.level != .one, deletion.level != .localQuorum
-            else { return }
-            pages = remaining
-            try await deletion.run(&pages, client)
-        }
+        try await invocation.cluster.use { try await deletion.run(&pages, $0) }
         let outcome = pages.outcome(found: true)
         for message in outcome.messages { invocation.console.warn(message) }
         let code = try deletion.report(to: invocation.console)

@@ -12,7 +12,7 @@ extension Invocation {
             try values.refuse([.countKeys, .nullKeys], with: flag)
         }
         var reader = try EntryReader(
-            values, maxBatchSize: 256, atQuorum: values[.keysConsistency] == .quorum)
+            values, maxBatchSize: 256, atQuorum: values[.keysConsistency] != .one)
         var found = false
         var problems = [String]()
         let isJSON = values[.json]

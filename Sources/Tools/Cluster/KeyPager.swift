@@ -32,7 +32,7 @@ extension KeyPager {
     /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
     init(
         _ values: ResolvedSettings, fromAllOwners: Bool = false,
-        consistency: GrepQuery.Consistency = .one, contentType: GrepvineContentType? = nil
+        consistency: GrepQuery.Consistency? = nil, contentType: GrepvineContentType? = nil
     ) throws(CommandError) {
         var query = GrepQuery.listingKeys()
         query.consistency = consistency
@@ -40,6 +40,18 @@ extension KeyPager {
         query.options.searchesAllOwners = fromAllOwners
         try query.selectKeys(values)
         self.init(query)
+    }
+
+    /// Lists the keys that `del` selects: those of any owner, and all that a quorum has acknowledged
+    /// unless the deletes themselves need no majority.
+    init(deleting values: ResolvedSettings, contentType: GrepvineContentType? = nil)
+        throws(CommandError)
+    {
+        let level = values[.consistency]
+        try self.init(
+            values, fromAllOwners: true,
+            consistency: level == .one || level == .localQuorum ? .one : .quorum,
+            contentType: contentType)
     }
 
     /// Returns the exit code, with warnings if the listing is incomplete.

@@ -101,7 +101,7 @@ struct ChangePreview {
     private static func list(
         _ values: ResolvedSettings, of type: GrepvineContentType?, _ client: GrepvineClient
     ) async throws -> Matches {
-        var pages = try KeyPager(values, fromAllOwners: true, contentType: type)
+        var pages = try KeyPager(deleting: values, contentType: type)
         var matches = Matches()
         while !pages.isFinished {
             let keys = try await pages.next(KeyOperations(client))

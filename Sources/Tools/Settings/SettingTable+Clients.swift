@@ -125,10 +125,10 @@ extension Setting {
     static let confirmDelete = Flag<Bool>(
         flag: "yes", .toggle, .general, for: ["del"],
         "Confirm deleting all keys selected by --prefix and --glob.")
-    static let keysConsistency = Flag<GrepQuery.Consistency>(
-        flag: "consistency", .choice(of: GrepQuery.Consistency.self), default: .text("one"),
+    static let keysConsistency = Flag<GrepQuery.Consistency?>(
+        flag: "consistency", .choice(of: GrepQuery.Consistency.self),
         .connection, for: ["keys"],
-        "Consistency level: list the keys of one replica of each partition, or of a majority.")
+        "Consistency level of the listing. The default is the cluster's read consistency.")
     static let countKeys = Flag<Bool>(
         flag: "count", short: "c", .toggle, .output, for: ["keys"], "Print only the number of keys."
     )

@@ -52,7 +52,6 @@ struct PartitionFanOutTests {
     @Test("the coverage decides how many owners are asked")
     func coverage() {
         #expect(asked(start(.oneOwner)) == [a])
-        #expect(asked(start(.quorum)) == [a, b])
         #expect(asked(start(.allOwners)) == [a, b, c])
     }
 
@@ -76,16 +75,6 @@ struct PartitionFanOutTests {
         }
         #expect(fanOut.isFinished && fanOut.uncovered == partitions)
         #expect(fanOut.reasons == [.overloaded])
-    }
-
-    @Test("a quorum is completed by another owner, and never counts one twice (G5, C8)")
-    func quorum() {
-        var fanOut = start(.quorum)
-        fanOut.finish(0)
-        fanOut.fail(1, ranking)
-        #expect(asked(fanOut) == [c] && fanOut.uncovered.isEmpty)
-        fanOut.fail(2, ranking)
-        #expect(fanOut.isFinished && fanOut.uncovered == partitions)
     }
 
     @Test("only the partitions that an owner declines move to the next")
@@ -139,13 +128,15 @@ struct PartitionFanOutTests {
 
     @Test("a hedge counts only once it has replaced the slow share")
     func hedge() throws {
-        var fanOut = start(.quorum)
-        #expect(fanOut.replacements(for: 0, excluding: [c], ranking) == nil)
+        var fanOut = start(.oneOwner)
+        #expect(fanOut.replacements(for: 0, excluding: [b, c], ranking) == nil)
         let hedges = try #require(fanOut.replacements(for: 0, excluding: [], ranking))
         fanOut.hedge(with: hedges)
-        #expect(!fanOut.shares[2].votes(on: Partition.all[0], in: ranking.topology))
+        var lost = fanOut
+        lost.abandon(0)
+        #expect(!lost.accountsForAllPartitions)
         fanOut.replace(0, ranking)
-        #expect(asked(fanOut) == [b, c] && fanOut.accountsForAllPartitions(in: ranking.topology))
+        #expect(asked(fanOut) == [b] && fanOut.accountsForAllPartitions)
     }
 
     @Test("retired partitions are neither reassigned nor reported at the deadline")
@@ -159,11 +150,11 @@ struct PartitionFanOutTests {
         #expect(fanOut.isFinished)
     }
 
-    @Test("the check of the coverage notices a share that was lost", arguments: [false, true])
-    func lostShare(isAtQuorum: Bool) {
-        var fanOut = start(isAtQuorum ? .quorum : .oneOwner)
-        #expect(fanOut.accountsForAllPartitions(in: ranking.topology))
+    @Test("the check of the coverage notices a share that was lost")
+    func lostShare() {
+        var fanOut = start(.oneOwner)
+        #expect(fanOut.accountsForAllPartitions)
         fanOut.abandon(0)
-        #expect(!fanOut.accountsForAllPartitions(in: ranking.topology))
+        #expect(!fanOut.accountsForAllPartitions)
     }
 }

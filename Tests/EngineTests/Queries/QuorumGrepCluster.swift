@@ -55,7 +55,7 @@ struct QuorumGrepCluster {
         }
     }
 
-    /// Runs a grep at QUORUM.
+    /// Runs a grep at the default level, which is QUORUM.
     ///
     /// - Parameter afterSnapshots: Runs once the replicas have taken their snapshots.
     /// - Parameter afterStep: Runs after each round of frames and searches, counted from 1.
@@ -64,7 +64,6 @@ struct QuorumGrepCluster {
         afterStep: (Int) -> Void = { _ in }
     ) -> Result {
         var query = GrepQuery("needle")
-        query.consistency = .quorum
         configure(&query)
         send(.grep(query))
         _ = cluster.exchange()

@@ -41,11 +41,11 @@ struct QuorumGrepTests {
         #expect(second.keys == ["k280"] && second.summary?.unreadableValues == 119)
     }
 
-    @Test("hits on which the quorum agrees need no confirmation")
+    @Test("owners that agree compare no versions")
     func agreement() {
-        test.store("k", "needle", 1, on: [1, 2])
+        test.store("k", "needle", 1, on: [0, 1, 2])
         #expect(test.grep().keys == ["k"])
-        #expect(test.metrics.confirmations == 0 && test.metrics.quorumGreps == 1)
+        #expect(test.cluster.nodes.allSatisfy { $0.metrics.grep.listedPartitions == 0 })
     }
 
     @Test("a stale hit is withdrawn if the newer version has expired")
@@ -78,15 +78,7 @@ struct QuorumGrepTests {
             }
         }
         let result = test.grep()
-        #expect(result.isComplete && result.hits.isEmpty && test.metrics.supersededHits == 1)
-    }
-
-    @Test(
-        "a version that arrives after the snapshot is searched", arguments: ["new needle", "hay"])
-    func newerThanSnapshot(text: String) {
-        test.store("k", "old needle", 1, on: [0, 1])
-        let result = test.grep(afterSnapshots: { test.store("k", text, 2, on: [0, 2]) })
-        #expect(result.isComplete && result.lines == (text == "hay" ? [] : [text]))
+        #expect(result.isComplete && result.hits.isEmpty)
     }
 
     @Test(
@@ -105,14 +97,13 @@ struct QuorumGrepTests {
         #expect(result.keys == (isInverted == (output == .keysWithoutMatch) ? ["b"] : ["a"]))
     }
 
-    @Test("withdrawn hits do not count towards the limit of a page, and are confirmed in batches")
+    @Test("deleted keys do not count towards the limit of a page")
     func pages() {
         let keys = (100..<200).map { GrepvineKey("k\($0)") }
         for key in keys { test.store(key, "needle", 1, on: [0, 1]) }
         for key in keys.prefix(95) { test.store(key, nil, 2, on: [0, 2]) }
         let first = test.grep { $0.limit = 3 }
         #expect(first.isComplete && first.keys == Array(keys[95..<98]))
-        #expect(test.metrics.confirmations < 20 && test.metrics.supersededHits == 95)
         let second = test.grep {
             $0.limit = 3
             $0.cursor = first.summary?.cursor

@@ -34,6 +34,7 @@ package struct PendingWorkCounts: Hashable, Sendable {
     /// Searches of this node's own data.
     package var searches = 0
     package var keyspaceQueries = 0
+    package var barriers = 0
 
     package static let zero = PendingWorkCounts()
 }
@@ -61,6 +62,7 @@ extension Node {
             dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
             grepStreams: greps.streams.count, changeStreams: feeds.count,
             journalSubscriptions: journalService.subscriptions.count,
-            searches: greps.localSearches.count, keyspaceQueries: keyspaceQueries.pendingCount)
+            searches: greps.localSearches.count, keyspaceQueries: keyspaceQueries.pendingCount,
+            barriers: barrier.pendingCount)
     }
 }

@@ -143,10 +143,12 @@ struct QuorumGrepChecker {
 
     /// Whether a grep returns a key that has this value.
     static func selects(_ query: GrepQuery, value: [UInt8]) -> Bool {
-        query.pattern == "^" || selects(query, Document(value, expiry: nil))
+        selects(query, Document(value, expiry: nil))
     }
 
     private static func selects(_ query: GrepQuery, _ document: Document) -> Bool {
+        let isListing = query.pattern.isEmpty && query.options.inverted
+        guard query.pattern != "^", !isListing else { return true }
         let text = EncodedValues.text(of: document.text)
         let hasMatch = Simulator.holds(text[...], Array(query.pattern.utf8))
         guard query.output == .keysWithoutMatch else { return hasMatch }

@@ -175,6 +175,7 @@ extension Simulator {
         for machine in machines {
             var query = workload.query(&random)
             if plan.hasQuorumGreps, machine.index.isMultiple(of: 2) { query.consistency = .quorum }
+            if machine.index == 1 { query.consistency = .one }
             grep(query, of: machine.index % clients.count, at: machine)
         }
         run(until: now + 5_000_000_000)

@@ -123,7 +123,7 @@ final class RecordWorkload {
         guard let rows = grep.expectedRows, summary.isComplete else { return }
         var query = grep.query
         let kind = query.grouping == nil ? "page by time" : "count"
-        simulator.count("complete \(kind) at \(query.consistency.rawValue)")
+        simulator.count("complete \(kind) at \(query.consistency?.rawValue ?? "the default level")")
         var found = summary.counts.map { "\($0.text)=\($0.count)" }
         for hit in grep.hits { found += hit.lines.map { "\(hit.key):\($0.number)" } }
         let isLastPage = query.grouping == nil && summary.cursor == nil

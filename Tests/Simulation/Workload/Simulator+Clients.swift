@@ -97,6 +97,7 @@ extension Simulator {
     /// at ONE with that minimum version (rules R4, G4).
     private func grepAll(of client: Int, at machine: SimulatedMachine) {
         var query = GrepQuery("^")
+        if greps.isMultiple(of: 4) { query.consistency = .one }
         if plan.hasEncodedValues { query.target = .rawValues }
         var reads: [GrepvineKey: Int] = [:]
         for key in workload.keys {
@@ -377,12 +378,14 @@ extension Request {
 
 /// Greps at QUORUM and the check of their guarantee (rule G5).
 extension Simulator {
-    /// Sends a grep at QUORUM with a random output, limit and set of partitions.
+    /// Sends a grep or a listing of keys at QUORUM, which it names or has by default, with a random
+    /// output, limit and set of partitions.
     private func beginQuorumGrep(of client: Int, at machine: SimulatedMachine) {
         var query = workload.query(&random)
-        query.consistency = .quorum
         let outputs: [GrepQuery.Output] = [.lines, .lineCounts, .keys, .keysWithoutMatch]
         query.output = outputs.randomElement(using: &random) ?? .lines
+        if greps.isMultiple(of: 5) { query = .listingKeys() }
+        if greps.isMultiple(of: 2) { query.consistency = .quorum }
         if random.oneIn(4) { query.limit = Int.random(in: 1...8, using: &random) }
         if !random.oneIn(4) {
             query.partitions = PartitionSet(workload.keys.map { Partition(of: $0) })
@@ -390,9 +393,10 @@ extension Simulator {
         grep(query, of: client, at: machine)
     }
 
-    /// The state against which a grep that begins now is checked; nil unless it is at QUORUM.
+    /// The state against which a grep that begins now is checked; nil if it is at ONE.
     private func quorumStart(of query: GrepQuery) -> QuorumGrepChecker.Start? {
-        guard query.consistency == .quorum else { return nil }
+        let isDefault = query.consistency == nil && !query.options.searchesAllOwners
+        guard isDefault || query.consistency == .quorum else { return nil }
         return .init(time: expiryCheckTime, committed: checker.committedVersions)
     }
 

@@ -10,7 +10,7 @@ export const targets = [
 export const orders = [["", "Newest first"], ["oldest", "Oldest first"], ["key", "By key"]];
 /** The text fields that turn the listing of keys into a search. */
 export const filters = ["q", "and", "not", "path", "glob", "from", "to", "by", "fields", "time"];
-const flags = ["literal", "case", "word", "quorum", "follow"];
+const flags = ["literal", "case", "word", "one", "follow"];
 
 export function readQuery(parameters) {
   const context = Number(parameters.get("context") ?? 1);
@@ -27,7 +27,8 @@ export function readQuery(parameters) {
 export const addressOf = (query, further = {}) =>
   queryString({ ...query, context: query.context !== 1 && query.context, ...further }) || "./";
 
-export const consistencyOf = (query) => (query.quorum || query.follow ? "quorum" : "one");
+/** Returns the level of a query's requests; null for the cluster's read consistency. */
+export const consistencyOf = (query) => (query.follow ? "quorum" : query.one ? "one" : null);
 
 export const isSearch = (query) =>
   filters.some((name) => query[name]) || query.target === "unreadable";

@@ -51,7 +51,7 @@ export function searchForm(query) {
       select("order", "Order", query.order, orders),
       select("target", "In", query.target, targets),
       select("context", "Context", query.context, lines),
-      select("quorum", "Consistency", query.quorum, [[false, "ONE"], [true, "QUORUM"]]),
+      select("one", "Consistency", query.one, [[false, "Default"], [true, "ONE"]]),
       h("span.field.implied", "Consistency", h("span", "QUORUM")),
       h("label.switch", { title: "Show matches as they are written" },
         h("input", { type: "checkbox", role: "switch", name: "follow", checked: query.follow }),
@@ -68,7 +68,7 @@ export function queryOf({ elements }) {
     literal: !elements.regex.checked,
     case: elements.case.checked,
     word: elements.word.checked,
-    quorum: elements.quorum.value === "true",
+    one: elements.one.value === "true",
     follow: elements.follow.checked && elements.target.value !== "unreadable",
   };
 }

@@ -34,6 +34,11 @@ enum GrepCommands {
         do throws(GrepOptionError) {
             var grep = try GrepRequestBuilder(command: arguments)
             try grep.restrict(toDatabase: client.state.database)
+            if grep.query.consistency == nil, let level = client.state.readLevel,
+                level != node.context.configuration.readConsistency
+            {
+                grep.query.consistency = GrepQuery.Consistency(reading: level)
+            }
             grep.query.renewsTimeout = grep.timeout == nil
             grep.query.restriction = client.caller.grepRestriction
             // The cursor of a truncated reply must have the same bounds as the search.

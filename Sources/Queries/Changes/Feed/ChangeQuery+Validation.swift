@@ -32,7 +32,7 @@ extension ChangeQuery {
             throw .notApplied(.badPattern, error.description)
         }
         grep.filter.resolveAges(at: now)
-        grep.consistency = .one
+        grep.consistency = nil
         grep.partitions = nil
         query.grep = grep
         return query

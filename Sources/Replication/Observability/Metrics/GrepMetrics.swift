@@ -8,10 +8,9 @@ package struct GrepMetrics: Sendable {
     /// Number of incomplete results, indexed by reason.
     package var incomplete = [UInt64](
         repeating: 0, count: GrepSummary.IncompleteReason.allCases.count)
-    package var quorumGreps: UInt64 = 0
-    package var confirmations: UInt64 = 0
-    package var unconfirmedHits: UInt64 = 0
-    package var supersededHits: UInt64 = 0
+    /// The partitions whose versions a read barrier has compared, and the keys that it asked for.
+    package var listedPartitions: UInt64 = 0
+    package var disputedKeys: UInt64 = 0
     package var replans: UInt64 = 0
     package var hedges: UInt64 = 0
     package var hedgesWon: UInt64 = 0

@@ -180,7 +180,7 @@ extension MsgpackReader {
             if try readNilIfPresent() { return }
             query.filter.contentType = GrepvineContentType(rawValue: try readUInt8())
         case .atLeast: query.atLeast = try readSeen()
-        case .consistency: query.consistency = try readBool() ? .quorum : .one
+        case .consistency: if try readBool() { query.consistency = .quorum }
         case .order: query.order = try readCase("an order of hits")
         case .grouping: query.grouping = try readGrouping()
         case .partitions:

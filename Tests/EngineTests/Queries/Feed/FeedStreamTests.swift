@@ -140,7 +140,7 @@ struct FeedStreamTests {
             feed.run(for: .milliseconds(400))
             feed.poll(reader)
         }
-        let greps = feed.nodes[0].node.greps.streams.values.count { $0.confirming == nil }
+        let greps = feed.nodes[0].node.greps.streams.count
         #expect(reader.events.count == 3 && greps == 1)
         feed.close(reader)
         #expect(!feed.nodes.contains { $0.hasOpenGreps })
