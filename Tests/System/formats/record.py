@@ -198,15 +198,16 @@ def main():
     installing.debian("datefudge", "iproute2")
     isolate()
     version = json.loads(require(BINARY, "version", "--json"))
+    earlier = len(list(FIXTURES.glob(f"{version['version']}+*")))
     target = FIXTURES / version["version"]
-    if (target / "recording.tar.xz").exists():
-        raise SystemExit(f"{target} is never replaced; a new layout needs a new version")
+    if target.exists():
+        target = FIXTURES / f"{target.name}+{earlier + 1}"
     with tempfile.TemporaryDirectory() as scratch, contextlib.chdir(scratch), wall_clock(START):
         facts = {"version": version, "time": START, "flags": FLAGS, "key_flags": KEY_FLAGS}
         facts |= record_single_node() | record_cluster()
         record_two_cores()
         pathlib.Path("facts.json").write_text(json.dumps(facts, indent=1))
-        target.mkdir(parents=True, exist_ok=True)
+        target.mkdir(parents=True)
         (target / "names.txt").write_text(record_names())
         with tarfile.open(target / "recording.tar.xz", "w:xz", preset=9) as archive:
             archive.add(".")

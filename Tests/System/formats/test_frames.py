@@ -102,7 +102,8 @@ def test_a_node_understands_or_refuses_recorded_peers(release, lone_member):
 
 
 def test_a_node_understands_or_refuses_recorded_gossip(release, lone_member):
-    (assert_understands_gossip if has_current_protocol(release) else assert_refuses_gossip)(
+    has_current_gossip = max(release.version["protocol_versions"]) >= 9
+    (assert_understands_gossip if has_current_gossip else assert_refuses_gossip)(
         release, lone_member)
 
 
