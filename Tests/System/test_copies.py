@@ -1,4 +1,4 @@
-"""Exports, backups and copies of a cluster beside renames and moves."""
+"""Exports, backups and copies of a cluster beside renames and moves (rule F7)."""
 
 import itertools
 import json

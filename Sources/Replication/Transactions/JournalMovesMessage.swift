@@ -33,7 +33,7 @@ extension TransactionAttempt {
         for move in moves where seen.insert(move).inserted {
             guard let source = self[move.source]?.ballot, let slot = self[move.destination],
                 let ballot = slot.ballot
-            else { invariantFailure(rule: "C1", "the keys of a move are read under intents") }
+            else { invariantFailure(rule: "F7", "the keys of a move are read under intents") }
             partitions.formUnion([Partition(of: move.source), Partition(of: move.destination)])
             announced.append(
                 KeyMove(
