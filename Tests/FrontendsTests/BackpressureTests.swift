@@ -32,7 +32,7 @@ struct BackpressureTests {
             $0.limits.allowsFastPath = false
             $0.limits.maxPeerOutputBytes = 2 << 20
             // All values together exceed what MGET reads as a transaction.
-            $0.limits.clientMemory = 28 << 20
+            $0.limits.maxClientMemory = 28 << 20
         }
         client = TestRedisClient(test)
         for key in Self.keys { _ = client.call("SET", key, value) }
