@@ -38,8 +38,8 @@ package final class RedisConnection {
     private var holdsChunkedReads = false
     private(set) var deferred = DeferredCommands()
     private var pushOrder = PushOrder()
-    /// The reads of several keys that have no reply yet, oldest first. No other command starts
-    /// meanwhile, because they may be repeated.
+    /// The reads of several keys that have no reply yet, oldest first. They may be repeated, so
+    /// only other such reads and reads of other keys start meanwhile.
     private(set) var snapshots: ArraySlice<SnapshotRead> = []
     /// Whether one of them was repeated. The later ones must then not return older values.
     private var repeatsSnapshots = false
@@ -702,7 +702,8 @@ extension RedisConnection {
             followPushes(&pendingCommand, arguments, node)
         }
         if pendingCommand.isSnapshot
-            ? !mayBeginSnapshot(arguments, node) : !snapshots.isEmpty && !pendingCommand.isDeferred
+            ? !mayBeginSnapshot(arguments, node)
+            : !snapshots.isEmpty && !mayFollowSnapshots(pendingCommand, arguments, node)
         {
             pendingCommand.waitsForEarlierCommands = true
         }
@@ -1235,6 +1236,17 @@ extension RedisConnection {
         guard !repeatsSnapshots else { return false }
         return queue.isEmpty || snapshots.first?.firstNumber == queue.headNumber
             || arguments.dropFirst().allSatisfy { node.isKeyIdle($0, for: id) }
+    }
+
+    /// Whether a command may start although the snapshots before it may still be repeated.
+    private func mayFollowSnapshots(
+        _ command: PendingCommand, _ arguments: RESPArguments, _ node: Node
+    ) -> Bool {
+        if command.isDeferred { return true }
+        // The search below is linear.
+        guard command.isRead, command.requestCount == 1, snapshots.count <= 16 else { return false }
+        let hash = node.replica.store.hash(of: GrepvineKey(Array(arguments[1])))
+        return !snapshots.contains { $0.mayInclude(hash) }
     }
 
     /// Notes the local versions before the first read. Returns the reads that are in `readKeys`.

@@ -41,6 +41,8 @@ struct SnapshotRead {
         }
     }
 
+    func mayInclude(_ key: KeyHash) -> Bool { keys?.contains { $0.hash == key } ?? true }
+
     /// Whether the results, all of which have arrived, belong together.
     func isConfirmed(_ node: Node) -> Bool {
         guard let keys, case .command(let command) = block.body, epoch == node.context.epoch,
