@@ -30,7 +30,13 @@ final class ClusterModeFixture {
             $0.use(gossipPreset: "local")
         }
         client = TestRedisClient(test)
-        for key in keys { _ = client.call("SET", key, "v") }
+        for key in keys.map({ Array($0.utf8) }) {
+            let database = DatabaseKeyPrefix.number(of: key)
+            let name = DatabaseKeyPrefix.name(of: key, in: database) ?? key
+            _ = client.call("SELECT", "\(database)")
+            _ = client.call("SET", String(decoding: name, as: UTF8.self), "v")
+            _ = client.call("SELECT", "0")
+        }
         let members = Self.ids.enumerated().map { index, id in
             Member(
                 id: id, name: "n\(index + 1)",

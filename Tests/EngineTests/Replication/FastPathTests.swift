@@ -95,8 +95,8 @@ struct FastPathTests {
     @Test("a non-owner's reads share frames although their keys prefer different owners")
     func nonOwnerSharesFrames() throws {
         let cluster = try Self.cluster(rows: [[1, 2], [2, 1]])
-        let (reply, frames) = cluster.call([["MGET"] + Self.keys])
-        #expect(reply == "*30\r\n" + String(repeating: "$-1\r\n", count: 30))
+        let (reply, frames) = cluster.call(Self.keys.map { ["GET", $0] })
+        #expect(reply == String(repeating: "$-1\r\n", count: 30))
         #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1)
     }
 
@@ -119,7 +119,7 @@ struct FastPathTests {
         #expect(run(keys.map { ["SET", $0, $0] }) == String(repeating: "+OK\r\n", count: 30))
         let values = keys.map { "$\($0.count)\r\n\($0)\r\n" }.joined()
         #expect(run(keys.map { ["GET", $0] }) == values)
-        #expect(run([["MGET"] + keys]) == "*30\r\n" + values)
+        #expect(cluster.call([["MGET"] + keys]).reply == "*30\r\n" + values)
     }
 
     @Test("a local SET waits for an earlier command on its key (W2)")

@@ -3,6 +3,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineFrontends
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
@@ -75,7 +76,12 @@ struct SharedReadPathTests {
         let expected =
             ":1\r\n" + String(decoding: values, as: UTF8.self)
             + "*2\r\n$1\r\na\r\n$1\r\nb\r\n:2\r\n+OK\r\n*1\r\n$3\r\nnew\r\n"
-        #expect(cluster.call(commands).reply == expected)
+        var reply = cluster.call(commands).reply
+        // Through a node that does not own the keys, later commands wait for each block.
+        for _ in 0..<3 where !cluster.client.session.isIdle || cluster.client.unread > 0 {
+            reply += cluster.call([]).reply
+        }
+        #expect(reply == expected)
     }
 
     @Test("MGET with more keys than the reply queue holds is one array", arguments: [1025, 2100])
