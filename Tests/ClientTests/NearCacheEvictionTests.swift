@@ -12,7 +12,7 @@ struct NearCacheEvictionTests {
     @Test("the nodes keep a tag that only the near cache answers", .long)
     func tag() async throws {
         try await withTestCluster(nodes: 3) {
-            $0.node.limits.maxMemory = 32 << 20
+            $0.node.limits.maxMemory = 16 << 20
             $0.node.limits.eviction = .s3fifo
         } body: { cluster in
             let others = try cluster.makeClient { $0.timeout = .seconds(60) }
@@ -25,14 +25,6 @@ struct NearCacheEvictionTests {
             let runs = Atomic(0)
             var random = SeededGenerator(seed: 1)
             let noise = (0..<257 * 4096).map { _ in UInt8.random(in: 0...255, using: &random) }
-            func writeAndReadPages(_ round: Int) async throws {
-                let keys = (0..<256).map { "page:\(round):\($0)" }
-                let pages = keys.indices.map { Array(noise[($0 * 4096)...].prefix(8192)) }
-                _ = try await others.bytes.set(Dictionary(uniqueKeysWithValues: zip(keys, pages)))
-                _ = try await others.bytes.get(keys)
-            }
-            // The first scan of a cache whose keys have all been read takes the oldest ones.
-            for round in -32..<0 { try await writeAndReadPages(round) }
             // The other traffic turns the cache over several times.
             for round in 0..<50 {
                 for id in 0..<10 {
@@ -43,7 +35,10 @@ struct NearCacheEvictionTests {
                 }
                 // A single value may be evicted, but the loss of the tag would cost all of them.
                 #expect((runs.exchange(0, ordering: .relaxed) == 10) == (round == 0))
-                try await writeAndReadPages(round)
+                let keys = (0..<256).map { "page:\(round):\($0)" }
+                let pages = keys.indices.map { Array(noise[($0 * 4096)...].prefix(8192)) }
+                _ = try await others.bytes.set(Dictionary(uniqueKeysWithValues: zip(keys, pages)))
+                _ = try await others.bytes.get(keys)
             }
             #expect(try #require(web.nearCacheStatistics).hits > 0)
         }

@@ -39,6 +39,46 @@ struct EvictionTests {
     }
 
     @Test(
+        "keys that are read between bursts of writes stay, from the first fill on and after a refill",
+        arguments: [
+            (4000, 1, false), (4000, 1, true), (4000, 3, false), (80_000, 1, false),
+            (80_000, 2, true),
+        ], 1...4)
+    func bursts(load: (length: Int, reads: Int, evictsInBackground: Bool), quarters: Int) {
+        let store = Self.store()
+        var last = 0
+        func write(_ count: Int, of length: Int) -> [GrepvineKey] {
+            (0..<count).map { _ in
+                last += 1
+                let record = Self.record(last, UInt64(last), length)
+                #expect(store.merge(record) == .accepted)
+                return record.key
+            }
+        }
+        for rounds in [20, 10] {
+            let popular = write(10, of: 800)
+            var keys = popular
+            for round in 0..<rounds {
+                let lost = popular.count { store.read($0) == nil }
+                guard lost == 0 else {
+                    Issue.record("\(lost) popular keys are lost in round \(round) of \(rounds)")
+                    return
+                }
+                // The first burst decides at which point of a later one the store is full.
+                let bytes = Self.limit / 32 * (round == 0 ? quarters : 4)
+                let burst = write(bytes / load.length, of: load.length)
+                for key in burst { for _ in 0..<load.reads { _ = store.read(key) } }
+                if load.evictsInBackground {
+                    store.store.evict(budget: 8 * Self.limit, now: GrepvineTime(milliseconds: 1))
+                }
+                keys += burst
+            }
+            #expect(keys.count { store.record($0) == nil } > keys.count / 16)
+            for key in keys { _ = store.evictRecord(of: key, upTo: .at(UInt64(last))) }
+        }
+    }
+
+    @Test(
         "only a small value of an atomic command outlasts the small queue without a read",
         arguments: [(true, 36, true), (true, 200, false), (false, 36, false)])
     func lock(isAtomic: Bool, length: Int, stays: Bool) {

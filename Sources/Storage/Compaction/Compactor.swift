@@ -187,7 +187,7 @@ final class Compactor {
             slot.frequency > 0
         {
             queue = .main
-            slot.frequency = 1
+            store.evictor.age(record, slot, in: store)
         }
         return move(record, slot, to: queue, mayUseReserve: true, in: &store)
     }

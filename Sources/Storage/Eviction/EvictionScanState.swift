@@ -14,6 +14,11 @@ struct EvictionScanState {
     private var debt = WorkDebt()
     /// The segment bytes scanned since memory use rose above the hard threshold.
     private var urgentBytes = 0
+    /// The bytes of read values that the scan has passed, less `sparedPerVictimByte` for each byte
+    /// evicted from the main queue. It is at its maximum while the store fills.
+    private var lead = Int.max
+    /// The number of partitions whose frequencies were capped while the store filled.
+    private var cappedPartitions = 0
     private(set) var mode: EvictionMode
     /// The bytes that clients have written to a store that was half full, as a sum that decays
     /// within a few seconds.
@@ -30,7 +35,9 @@ struct EvictionScanState {
     private var skippedSegments: [Int: UInt64] = [:]
 
     /// The number of scans after which even the most popular record is evicted.
-    private static let maxPasses = 4
+    private static let maxPasses = 5
+    /// Above the usual ratio of the bytes that the scan spares to those that the main queue loses.
+    private static let sparedPerVictimByte = 8
     /// The bytes that eviction scans per byte written. The urgent ratio completes `maxPasses`
     /// between the hard threshold and the capacity.
     private static let scanRatio = 8
@@ -93,6 +100,30 @@ struct EvictionScanState {
 
     mutating func didScan(_ bytes: Int, isUrgent: Bool) {
         urgentBytes = isUrgent ? urgentBytes + bytes : 0
+    }
+
+    /// Returns whether the scan finds so few victims that it may reach a record again before any
+    /// client has had the time to read it.
+    func isAheadOfReads(liveBytes: Int) -> Bool { lead > liveBytes / 4 }
+
+    mutating func didSpare(_ bytes: Int, liveBytes: Int) { lead = min(lead, liveBytes / 2) + bytes }
+
+    mutating func willEvictFromMain(_ bytes: Int, liveBytes: Int) {
+        lead = max(0, min(lead, liveBytes / 2) - Self.sparedPerVictimByte * bytes)
+    }
+
+    /// Follows a store that is filling, and returns the numbers of the partitions whose frequencies
+    /// a write of `size` bytes must cap. Each is due once, between 11/16 and 13/16 of the threshold.
+    mutating func partitionsToCap(writing size: Int, usedBytes: Int, threshold: Int) -> Range<Int> {
+        let step = max(1, threshold / 8 / Partition.count)
+        let missing = threshold / 16 * 13 - usedBytes
+        if missing > 0 { lead = .max }
+        let due = missing > 0 ? max(0, Partition.count - missing / step) : Partition.count
+        // Small changes of the size start no new round.
+        if due < cappedPartitions - Partition.count / 8 { cappedPartitions = due }
+        let start = cappedPartitions
+        if due > start { cappedPartitions = min(due, start + 1 + 2 * size / step) }
+        return start..<cappedPartitions
     }
 
     /// Returns whether urgent scans have passed over all records often enough to evict any of them.

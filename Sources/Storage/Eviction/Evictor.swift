@@ -90,12 +90,25 @@ final class Evictor {
 
     /// Performs eviction work in proportion to the size of an incoming record.
     func evictInProportion(to size: Int, in store: inout RecordStore) {
+        if store.isEvicting { capFrequencies(writing: size, in: store) }
         guard store.needsRoom(for: size) else { return scan.didFindRoom() }
         let isUrgent = store.isEvictionUrgent(for: size)
         guard let debt = scan.charge(size, isUrgent: isUrgent) else { return }
         let isPaced = store.isEvicting && !isUrgent && requestedBytes == 0
         let share = isPaced ? EvictionScanState.share(forDebt: debt) : .max
         evict(debt, for: size, freeingAtMost: share, in: &store)
+    }
+
+    /// Lowers the highest frequency by one shortly before the store is full. No scan has aged the
+    /// frequencies yet, so the first one could not tell a popular key from one that once was.
+    private func capFrequencies(writing size: Int, in store: borrowing RecordStore) {
+        let due = scan.partitionsToCap(
+            writing: size, usedBytes: store.lastingBytes, threshold: store.evictionThresholds.soft)
+        for number in due {
+            store.index.forEachSlot(in: Partition(number: UInt16(number))) {
+                if $0.frequency == 3 { $0.frequency = 2 }
+            }
+        }
     }
 
     /// Makes room for the writes of the next tick, so that they need not evict. Returns the bytes
@@ -220,13 +233,24 @@ final class Evictor {
             sparableBytes = sparable - record.footprint
             return true
         }
-        // An urgent scan can reach the record again before any read, so it lowers less.
+        if store.isInMainQueue(slot) || !isUrgent { age(record, slot, in: store) }
+        return true
+    }
+
+    /// Lowers the frequency of a read value that stays in the main queue or moves there.
+    ///
+    /// A scan that is ahead of the reads keeps the order of the frequencies. If it levelled them, it
+    /// would next evict the oldest values, which include the most popular.
+    func age(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, in store: borrowing RecordStore
+    ) {
+        let isAhead = scan.isAheadOfReads(liveBytes: store.liveBytes)
         if store.isInMainQueue(slot) {
-            slot.frequency /= 2
-        } else if !isUrgent {
+            slot.frequency = isAhead ? slot.frequency - 1 : slot.frequency / 2
+        } else if !isAhead {
             slot.frequency = 1
         }
-        return true
+        scan.didSpare(record.footprint, liveBytes: store.liveBytes)
     }
 
     /// A chunk goes with its root. But a root that is rewritten all the time is never scanned, so if
@@ -390,7 +414,9 @@ final class Evictor {
     ) {
         scan.willEvict(record.footprint)
         guard record.isLive(at: store.now), !record.contentType.isChunk else { return }
-        ghosts.insert(hash, fromMain: store.isInMainQueue(slot), storedKeys: store.liveKeys)
+        let isInMain = store.isInMainQueue(slot)
+        if isInMain { scan.willEvictFromMain(record.footprint, liveBytes: store.liveBytes) }
+        ghosts.insert(hash, fromMain: isInMain, storedKeys: store.liveKeys)
     }
 
     // MARK: Writes and reads

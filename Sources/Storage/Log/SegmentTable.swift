@@ -123,7 +123,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return allocate(size, from: number)
     }
 
-    /// Moves a segment to the back of the main queue after a complete eviction scan.
+    /// Moves a segment to the back of the main queue.
     mutating func moveToMainQueue(_ number: Int) {
         lastQueuePosition += 1
         states[number].queue = .main
@@ -344,6 +344,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func seal(_ number: Int) {
         guard number != 0 else { return }
         change(number) { $0.isOpen = false }
+        // Its last records have just survived a scan, and need time to be read before the next.
+        if states[number].queue == .main { moveToMainQueue(number) }
         if states[number].deadBytes == states[number].tail { free(number) }
     }
 
