@@ -10,18 +10,21 @@ import Testing
 
 @Suite("Scenarios in which a first node returns under another name", .long)
 struct FirstNodeScenarioTests {
-    /// Starts three nodes, of which all but the first have the given seeds.
-    private func cluster(_ kind: Deployment.Kind, seeds: Deployment.Seeds) -> Simulator {
-        let simulator = Simulator(.deployments(seed: 1, machines: 3), options: SimulationOptions())
-        let deployment = Deployment(
-            label: "first", kind: kind, seeds: seeds, founders: simulator.machines)
+    /// Starts nodes, of which all but the first have the given seeds. The spares do not start.
+    private func cluster(
+        _ kind: Deployment.Kind, seeds: Deployment.Seeds, machines: Int = 3, spares: Int = 0
+    ) -> Simulator {
+        let simulator = Simulator(
+            .deployments(seed: 1, machines: machines + spares), options: SimulationOptions())
+        let founders = Array(simulator.machines.prefix(machines))
+        let deployment = Deployment(label: "first", kind: kind, seeds: seeds, founders: founders)
         deployment.configure(namePrefix: "n")
         deployment.publishRecords()
         for machine in simulator.machines { machine.configuration.expectedNodes = nil }
         simulator.machines[0].configuration.seeds = []
         simulator.machines[0].hasDisk = false
         simulator.machines[0].wal = nil
-        for machine in simulator.machines { simulator.start(machine.index) }
+        for machine in founders { simulator.start(machine.index) }
         simulator.wait(until: "the cluster has formed", atMost: 60) { _ in deployment.blocker == nil
         }
         return simulator
@@ -59,6 +62,13 @@ struct FirstNodeScenarioTests {
         simulator.run(until: simulator.now + 10 * Simulator.second)
         #expect(simulator.node(0)?.topology?.members.count == 1)
         #expect(simulator.node(1)?.notReadyReason?.contains("same --seeds and --expect") == true)
+        guard case .topologyReport(let report)? = simulator.node(0)?.topologyReport(after: nil)
+        else {
+            Issue.record("the first node reports no topology")
+            return
+        }
+        #expect(report.waiting.map(\.admission) == [.refused])
+        #expect(report.waiting.first?.reason.contains("same --seeds and --expect") == true)
     }
 
     @Test("members that have restarted since they last saw it recognise it too (P5)")
@@ -68,6 +78,44 @@ struct FirstNodeScenarioTests {
         simulator.startRenamed()
         for index in 1..<3 { simulator.start(index) }
         simulator.wait(until: "it defers", atMost: 10) { $0.deferring == [0] }
+        #expect(simulator.violations == [])
+    }
+
+    @Test("a dead member that is no first node does not hide a forgotten one (P5)")
+    func forgottenBesideDeadMember() {
+        let simulator = cluster(.storeOnDisk, seeds: .firstNode, machines: 4)
+        for index in 0..<4 { simulator.crash(index) }
+        for index in 1..<4 { simulator.start(index) }
+        simulator.run(until: simulator.now + 5 * Simulator.second)
+        simulator.crash(3)
+        simulator.wait(until: "the member is dead", atMost: 30) {
+            $0.node(1)?.context.gossip.member($0.machines[3].id)?.liveness == .dead
+        }
+        simulator.startRenamed()
+        simulator.wait(until: "it defers", atMost: 40) { $0.deferring == [0] }
+        #expect(simulator.violations == [])
+    }
+
+    @Test("a cache that ran beside it stays apart when the seed comes to lead there (P5)")
+    func olderStranger() {
+        let simulator = cluster(.cache, seeds: .name("nodes.example"), spares: 1)
+        let other = simulator.machines[3]
+        other.configuration = simulator.machines[0].configuration
+        other.configuration.address = simulator.addresses[3]
+        other.rename("unrelated")
+        other.hasDisk = false
+        other.wal = nil
+        simulator.start(3)
+        simulator.run(until: simulator.now + 5 * Simulator.second)
+        let own = simulator.node(3)?.topology?.clusterID
+        simulator.crash(0)
+        for machine in simulator.machines { machine.resolvedSeeds = [other.configuration.address] }
+        simulator.wait(until: "the seed leads to it", atMost: 60) {
+            $0.node(1)?.context.gossip.hasForeignSeed == true
+        }
+        simulator.run(until: simulator.now + 10 * Simulator.second)
+        #expect(own != nil && simulator.node(3)?.topology?.clusterID == own)
+        #expect(simulator.deferring == [])
         #expect(simulator.violations == [])
     }
 

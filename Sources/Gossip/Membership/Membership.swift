@@ -56,6 +56,8 @@ package final class Membership {
     private var hasStarted = false
     /// When `start` was called.
     private var startTime = Instant.distantFuture
+    /// When the latest ping that a first node has acknowledged was sent (rule P5).
+    private var firstNodeRunningAt: Instant?
     /// The boot epoch that the process started with, even if it has been raised since.
     private let firstBootEpoch: UInt64
     /// When this node first knew of another live member.
@@ -647,6 +649,7 @@ package final class Membership {
             $0.verifiedAddress = origin.address
             $0.recordRoundTrip(now - probe.sent)
         }
+        if table.peers[index].isFirstNode { firstNodeRunningAt = probe.sent }
         completeProbe(nonce, isHealthy: healthy)
         compare(digest, with: origin, now: now)
     }
@@ -1743,7 +1746,7 @@ extension Membership {
                 theirs: summary, ours: ownSummary)
             return handleSummary(of: stranger, nonce: nonce, origin, now: now)
         case .ping(let nonce, _, _), .pull(let nonce, _):
-            sendSummary(nonce: nonce, to: origin, in: datagram.clusterID)
+            sendSummary(nonce: nonce, to: origin, in: datagram.clusterID, now: now)
         default: break
         }
         // A node that a seed has led to may just have formed a cluster.
@@ -1767,7 +1770,7 @@ extension Membership {
         }
         strangerTable.record(stranger)
         seeds.forgetStrangers(except: strangerTable.entries)
-        if nonce != nil { sendSummary(nonce: nil, to: origin, in: stranger.clusterID) }
+        if nonce != nil { sendSummary(nonce: nil, to: origin, in: stranger.clusterID, now: now) }
         pending.append(.strangerSeen)
     }
 
@@ -1796,9 +1799,12 @@ extension Membership {
         return false
     }
 
-    private func sendSummary(nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID) {
+    private func sendSummary(
+        nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID, now: Instant
+    ) {
         guard origin.size >= summarySize else { return }
-        let summary = addressed(ownSummary, to: origin.id, in: cluster)
+        var summary = addressed(ownSummary, to: origin.id, in: cluster)
+        if hasStarted { summary.uptime = now - startTime }
         sendSummary(.summary(nonce: nonce, summary), to: origin.address, limit: origin.size)
     }
 
@@ -1854,7 +1860,7 @@ extension Membership {
         let seedsInCluster = seedNodes(in: cluster)
         summary.seedsInReceiversCluster = UInt16(clamping: seedsInCluster.count)
         func namesakes(of node: NodeID) -> [MemberRecord] {
-            let name = strangerTable.name(of: node, in: cluster)
+            let name = strangerTable.stranger(node, in: cluster)?.theirs.name
             return table.peers.filter { $0.id != id && ($0.id == node || $0.name == name) }
         }
         let formerSeeds = seedsInCluster.filter { !namesakes(of: $0).isEmpty }
@@ -1864,19 +1870,25 @@ extension Membership {
         summary.formerMembers = UInt16(clamping: formerSeeds.union(successors.map(\.id)).count)
         summary.isReceiverFormerSeed = formerSeeds.contains(receiver)
         summary.isReceiverMember = namesakes(of: receiver).contains(where: \.isPinned)
-        if seedsInCluster.contains(receiver), let seed = seed(leadingTo: receiver, in: cluster) {
-            summary.isReceiverInPlaceOfFirstNode = hasLostFirstNode(at: seed, own)
+        if seedsInCluster.contains(receiver),
+            let stranger = strangerTable.stranger(receiver, in: cluster)
+        {
+            summary.isReceiverInPlaceOfFirstNode = mayBeLostFirstNode(stranger, own)
         }
         return summary
     }
 
-    /// Whether a seed that now leads to a stranger may have led to a first node of this cluster.
-    private func hasLostFirstNode(at seed: GrepvineAddress, _ own: ClusterSummary) -> Bool {
-        let lost = table.peers.filter {
-            $0.id != id && $0.versionedMetadata.version > 0
-                && ($0.liveness != .alive || $0.address == seed)
+    /// Whether a stranger to which a seed leads may be a first node that this cluster has lost.
+    private func mayBeLostFirstNode(_ stranger: Stranger, _ own: ClusterSummary) -> Bool {
+        // A node that has run beside the first node is not its next start.
+        if let firstNodeRunningAt, stranger.runningSince < firstNodeRunningAt { return false }
+        let addresses = [stranger.address, seed(leadingTo: stranger.id, in: stranger.clusterID)]
+        let known = table.peers.filter { $0.id != id && $0.versionedMetadata.version > 0 }
+        let hasLost = known.contains {
+            $0.isFirstNode && ($0.liveness != .alive || addresses.contains($0.address))
         }
-        guard lost.isEmpty else { return lost.contains(where: \.isFirstNode) }
+        guard !hasLost else { return true }
+        guard !known.contains(where: { addresses.contains($0.address) }) else { return false }
         // Nobody remembers the lost member after a day, or after all members have restarted. What
         // remains of a first node is that the cluster's seeds lead to none of its members.
         return own.seedDigest != 0 && own.ownSeeds == 0

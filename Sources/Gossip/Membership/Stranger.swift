@@ -15,6 +15,8 @@ package struct Stranger: Hashable, Sendable {
     package var seed: GrepvineAddress?
     /// Whether it has answered the probe of a dead member that had its name.
     var succeedsMember = false
+    /// The earliest time at which it is known to have been running.
+    var runningSince = Instant.distantFuture
 
     /// Whether both sides have one seed list. Equal text is not enough, because a host name can
     /// mean different machines, so the lists must also lead to as many nodes in each cluster.
@@ -57,8 +59,8 @@ struct StrangerTable: Sendable {
     /// Every address of a seed can lead to a stranger, and as many others can call.
     private static let capacity = 2 * GossipLimit.maxSeedAddresses
 
-    func name(of id: NodeID, in clusterID: NodeID) -> String? {
-        entries.first { $0.id == id && $0.clusterID == clusterID }?.theirs.name
+    func stranger(_ id: NodeID, in clusterID: NodeID) -> Stranger? {
+        entries.first { $0.id == id && $0.clusterID == clusterID }
     }
 
     /// Adds a stranger in place of earlier entries of its own or at its address.
@@ -71,6 +73,10 @@ struct StrangerTable: Sendable {
         if entries.contains(where: { isEarlierEntry($0) && $0.succeedsMember }) {
             latest.succeedsMember = true
         }
+        // A hundredth of the uptime allows for the rates of the two clocks.
+        latest.runningSince = min(
+            stranger.heardAt - stranger.theirs.uptime / 100 * 99,
+            self.stranger(stranger.id, in: stranger.clusterID)?.runningSince ?? .distantFuture)
         entries.removeAll(where: isEarlierEntry)
         if entries.count == Self.capacity { entries.removeFirst() }
         entries.append(latest)

@@ -6,7 +6,7 @@ package struct ClusterSummary: Hashable, Sendable, WireStruct {
     package static let layout = WireLayout(
         Self.init, \.name, \.size, \.epoch, \.isDisposable, \.seedDigest, \.ownSeeds,
         \.seedsInReceiversCluster, \.formerMembers, \.isSelfSeeded, \.isReceiverFormerSeed,
-        \.isReceiverMember, \.firstNodes, \.isReceiverInPlaceOfFirstNode)
+        \.isReceiverMember, \.firstNodes, \.isReceiverInPlaceOfFirstNode, \.uptime)
 
     /// The name of the sender.
     package var name: String
@@ -37,6 +37,8 @@ package struct ClusterSummary: Hashable, Sendable, WireStruct {
     var firstNodes: UInt16 = 0
     /// Whether a seed of the sender leads to the receiver instead of a first node that is lost.
     var isReceiverInPlaceOfFirstNode = false
+    /// For how long the sender has been running; zero if the summary is not a reply.
+    var uptime = Duration.zero
 
     package var isValid: Bool { name.utf8.count <= GossipLimit.maxMemberNameLength }
 }

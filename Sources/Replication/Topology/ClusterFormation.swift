@@ -105,19 +105,23 @@ package struct ClusterFormation {
     /// Whether this node has found a cluster and asks to be admitted as a new member.
     package func wantsToJoin(_ context: NodeContext) -> Bool {
         foreignTopology != nil && context.topology == nil && context.configuration.replaces == nil
-            && replacementTarget(context) == nil && unnamedFirstNode(context) == nil
+            && replacementTarget(context) == nil
+            && Self.refusalToJoin(foreignTopology, context) == nil
     }
 
-    /// The only process of the cluster that was found, if it has neither seeds, a data directory nor a
-    /// name of its own. After a restart it could not be told from a stranger at its address, and would
-    /// serve as a second cluster, so no node joins it (rule P5).
-    private func unnamedFirstNode(_ context: NodeContext) -> Member? {
-        guard let members = foreignTopology?.members else { return nil }
+    /// Why no node joins a cluster whose only process has neither seeds, a data directory nor a name
+    /// of its own; nil for other clusters. After a restart that process could not be told from a
+    /// stranger at its address, and would serve as a second cluster (rule P5).
+    package static func refusalToJoin(_ cluster: Topology?, _ context: NodeContext) -> String? {
+        guard let members = cluster?.members, let first = members.first else { return nil }
         let isUnnamed = members.allSatisfy {
             guard let metadata = context.gossip.member($0.id)?.metadata else { return false }
             return metadata.isDiskless && metadata.seedDigest == 0 && metadata.isNamedByHost
         }
-        return isUnnamed ? members.first : nil
+        guard isUnnamed else { return nil }
+        return
+            "not joining \(first.name), which has no --seeds, --data or --name, and could return as a"
+            + " second cluster; restart all nodes with the same --seeds and --expect"
     }
 
     /// What a node without a topology waits for, if it becomes a member without an operator's help.
@@ -620,11 +624,7 @@ extension ClusterFormation {
                 + " replace member \(member), which is still alive; stop that member, or"
                 + " give this node a different name"
         }
-        if let first = unnamedFirstNode(context) {
-            return
-                "not joining \(first.name), which has no --seeds, --data or --name, and could return as a"
-                + " second cluster; restart all nodes with the same --seeds and --expect"
-        }
+        if let refusal = Self.refusalToJoin(foreignTopology, context) { return refusal }
         let down = cluster.members.filter { context.gossip.member($0.id)?.liveness != .alive }
             .map { context.gossip.member($0.id)?.name ?? $0.name }
         let prefix = "cluster \(cluster.cluster) has no member called \(configuration.name)"

@@ -411,13 +411,15 @@ extension Rebalancer {
         -> [TopologyReport.WaitingNode]
     {
         let known = Set((view.topology.members + view.candidates).map(\.id))
+        let refusal = ClusterFormation.refusalToJoin(view.topology, context)
         return context.gossip.members.filter {
             $0.liveness == .alive && !known.contains($0.id)
                 && ($0.metadataVersion == 0 || $0.metadata.clusterID == NodeID.none)
         }.map {
             TopologyReport.WaitingNode(
-                name: $0.name, address: $0.address, admission: .notRequested,
-                reason: "it is starting or waits to replace a member; see its log")
+                name: $0.name, address: $0.address,
+                admission: refusal == nil ? .notRequested : .refused,
+                reason: refusal ?? "it is starting or waits to replace a member; see its log")
         }
     }
 }
