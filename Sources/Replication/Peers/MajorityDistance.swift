@@ -43,7 +43,7 @@ package struct MajorityDistance {
         best = reported.values.min()
         var isFar = false
         if let roundTrip, let best {
-            isFar = roundTrip > best * (isDistant ? 2 : 3) + .milliseconds(isDistant ? 7 : 10)
+            isFar = roundTrip > (isDistant ? best * 2 + .milliseconds(7) : Self.limit(for: best))
         }
         contradictions = isFar == isDistant ? 0 : contradictions + 1
         guard contradictions >= (isDistant ? Self.hysteresis.leave : Self.hysteresis.enter) else {
@@ -53,9 +53,14 @@ package struct MajorityDistance {
         contradictions = 0
     }
 
-    /// A description for `status`; nil unless the node is distant.
+    /// The round trip above which a node becomes distant.
+    private static func limit(for best: Duration) -> Duration { best * 3 + .milliseconds(10) }
+
+    /// A description for `status`; nil unless the node is distant and its latest times show that.
     package var warning: String? {
-        guard isDistant, let roundTrip, let best else { return nil }
+        guard isDistant, let roundTrip, let best, roundTrip > Self.limit(for: best) else {
+            return nil
+        }
         return
             "slow links: it reaches a majority in \(roundTrip.wholeMilliseconds) ms, and the best"
             + " placed member in \(best.wholeMilliseconds) ms; other members propose its keys'"
