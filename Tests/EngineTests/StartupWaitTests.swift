@@ -61,6 +61,32 @@ struct StartupWaitTests {
         #expect(reply.hasPrefix("-CLUSTERDOWN") && reply.contains(reason))
     }
 
+    @Test("over RPC, a command waits for the cluster, and a request for diagnosis does not")
+    func rpc() throws {
+        let lone = TestNode { $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)] }
+        lone.node.holdRequestsWhileConnecting()
+        let start = lone.now.instant
+        let client = TestRPCClient(lone)
+        #expect(try client.logIn() == nil)
+        _ = try client.call(.health)
+        #expect(lone.now.instant == start)
+        #expect(try client.failure(of: .get("key", nil)) == .notReady)
+        #expect(lone.now.instant - start >= StartupWait.limit)
+    }
+
+    @Test("over RPC, a login waits until the node can know the users", arguments: [false, true])
+    func rpcLogin(isHolding: Bool) throws {
+        let lone = TestNode {
+            $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
+            $0.requiresAuthentication = true
+        }
+        if isHolding { lone.node.holdRequestsWhileConnecting() }
+        let start = lone.now.instant
+        let failure = try TestRPCClient(lone).logIn(Credentials(secret: Array("word".utf8)))
+        #expect(failure?.code == .notReady)
+        #expect((lone.now.instant - start >= StartupWait.limit) == isHolding)
+    }
+
     @Test("requests wait for each step towards an admission, but never beyond their timeout")
     func admission() {
         let lone = TestNode { $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)] }
