@@ -30,9 +30,9 @@ package struct ClusterHealth: Sendable {
     package init(_ memberList: MemberList, _ nodes: [MemberHealth]) {
         self.nodes = nodes
         let version = memberList.topology.settings.version
-        problems = nodes.compactMap {
-            $0.problem ?? $0.drift(from: version) ?? $0.expiredCertificate
-        }
+        problems =
+            nodes.compactMap { $0.problem ?? $0.drift(from: version) ?? $0.expiredCertificate }
+            + Self.missingReplicas(memberList.topology)
         let reported = nodes.flatMap { node in
             (node.settings.ignoredFlags + [node.health?.warning].compactMap { $0 }).map {
                 "\(node.member.name): \($0)"
@@ -63,10 +63,23 @@ package struct ClusterHealth: Sendable {
                     + " a node or, to stay this small, run: grepvine config set replicas \(copies)"
             ]
         }
-        let short = Partition.all.count { topology.establishedOwners(of: $0).count < copies }
-        let partitions = short.counted("partition has", "partitions have")
         return ["a rebalance is in progress, with \(topology.remainingMoves.counted("move")) left"]
-            + (short == 0 ? [] : ["\(partitions) fewer than \(copies.counted("replica")) so far"])
+    }
+
+    /// Describes the partitions that have fewer replicas than the members can hold, or whose owners
+    /// have yet to exchange the writes that they shared with a removed member (rule M5).
+    private static func missingReplicas(_ topology: Topology) -> [String] {
+        let copies = topology.targetCopies
+        let short = Partition.all.count {
+            topology.establishedOwners(of: $0).count < copies
+                || topology.rebalance.staleOwners[$0] != nil
+        }
+        guard short > 0 else { return [] }
+        return [
+            "\(short.counted("partition has", "partitions have")) fewer than"
+                + " \(copies.counted("replica")) with all writes; stop no node until grepvine"
+                + " topology --wait returns"
+        ]
     }
 
     package var isHealthy: Bool { problems.isEmpty }

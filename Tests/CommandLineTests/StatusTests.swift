@@ -157,6 +157,34 @@ struct StatusTests {
         )
     }
 
+    @Test("missing replicas are a problem, unlike a small cluster or replicas that only move")
+    func replicas() {
+        let fourth = Member(
+            id: NodeID(high: 4, low: 0), name: "n4",
+            address: GrepvineAddress(host: "h4", port: 7946))
+        func problems(_ count: Int, after change: (inout TopologyDraft) -> Void) -> [String] {
+            var draft = TopologyDraft(
+                .initial(
+                    cluster: "c", clusterID: NodeID(high: 9, low: 9),
+                    members: Array((Self.members + [fourth]).prefix(count)), replicas: 3))
+            change(&draft)
+            draft.replan()
+            return ClusterHealth(MemberList(draft.build(), []), []).problems
+        }
+        var joining = fourth
+        joining.state = .joining
+        #expect(problems(2) { _ in } == [])
+        #expect(problems(3) { $0.members.append(joining) } == [])
+        #expect(problems(4) { $0.members[0].state = .leaving } == [])
+        #expect(problems(3) { $0.members[0].state = .leaving } == [])
+        let removal = problems(4) { $0.remove(fourth.id) }
+        #expect(removal.first?.hasPrefix("768 partitions have fewer than 3 replicas") == true)
+        // Each of the two remaining owners may lack writes that the other has.
+        #expect(problems(3) { $0.remove(Self.members[0].id) }.count == 1)
+        #expect(problems(2) { $0.members.append(joining) }.count == 1)
+        #expect(problems(4) { $0.replicas = 4 }.count == 1)
+    }
+
     @Test("a cluster with all members alive is healthy and shows one line per member")
     func healthy() {
         let health = Self.health((1...3).map { Self.seen($0) })

@@ -13,7 +13,9 @@ extension Command {
                 + " problems include missed writes that a member has yet to fetch, unequal memory"
                 + " limits, outdated cluster settings, an expired certificate, and a second"
                 + " cluster with the same name.",
-            "A rebalance, a node that waits to join and other warnings do not change the"
+            "Each partition must also have as many replicas as the members can hold, so the"
+                + " cluster is unhealthy until a removal has restored them. A rebalance that only"
+                + " moves replicas, a node that waits to join and other warnings do not change the"
                 + " exit code.",
         ]
     ) { invocation in
