@@ -131,14 +131,35 @@ def test_a_restarted_node_holds_commands_until_it_is_a_member(new_cluster, flags
     assert wait_until("the node replies", first_reply, pause=0.01) == {b"value"}
 
 
-def test_the_rebalancing_rate_does_not_hold_up_a_stopping_node(new_cluster):
+@pytest.mark.parametrize("cause", ["signal", "command"])
+def test_the_rebalancing_rate_does_not_hold_up_a_leaving_node(new_cluster, cause):
     # At this rate the handover would take over a minute.
     cluster = new_cluster(
         *CACHE, "--replicas", 1, "--rebalance-bandwidth", "64k", "--leave-timeout", "30s")
     staying, leaving = cluster.start(2)
     assert write(staying, "x" * 20_000) == []
-    stop(cluster, leaving)
+    if cause == "signal":
+        stop(cluster, leaving)
+    else:
+        cluster.forget(leaving)
+        staying.require("leave", leaving.name, "--no-wait")
+        assert leaving.wait(30) == 0
     assert read(staying) == {b"x" * 20_000}
+
+
+def test_the_cluster_is_unhealthy_until_a_removal_has_restored_the_replicas(new_cluster):
+    cluster = new_cluster(*CACHE)
+    first, *_, lost = cluster.start(4)
+    assert write(first, "x" * 20_000) == []
+    first.require("config", "set", "rebalance-bandwidth", "64k")
+    lost.kill()
+    cluster.forget(lost)
+    first.require("remove", lost.name, "--no-wait")
+    wait_until("status names the missing replicas",
+               lambda: "fewer than 3 replicas" in first.run("status")[1])
+    assert first.run("status")[0] == 1
+    first.require("config", "set", "rebalance-bandwidth", "1g")
+    cluster.await_healthy()
 
 
 def test_nodes_that_stop_together_do_not_wait_for_each_other(new_cluster):
@@ -271,15 +292,18 @@ def test_a_restarted_seed_gives_up_its_own_cluster(new_cluster):
 @pytest.mark.slow
 def test_a_node_that_restarts_during_its_leave_joins_again(new_cluster):
     cluster = new_cluster("--replicas", 2)
-    first, _, third = cluster.start(3)
+    first, second, third = cluster.start(3)
     assert write(first, "x" * 20_000) == []
-    cluster.require("config", "set", "rebalance-bandwidth", "64k")
-    first.require("leave", third.name, "--no-wait")
-    wait_until("the leave begins", lambda: first.metrics()["rebalance_remaining_moves"])
-    third.kill()
-    third.start()
-    wait_until("the node recovers", lambda: "recovery-started" in third.log())
-    first.require("config", "set", "rebalance-bandwidth", "1g")
+    # A paused receiver holds up the leave.
+    second.process.send_signal(signal.SIGSTOP)
+    try:
+        first.require("leave", third.name, "--no-wait")
+        wait_until("the leave begins", lambda: first.metrics()["rebalance_remaining_moves"])
+        third.kill()
+        third.start()
+        wait_until("the node recovers", lambda: "recovery-started" in third.log())
+    finally:
+        second.process.send_signal(signal.SIGCONT)
     wait_until("the leave ends", lambda: first.metrics()["topology_members"] == 2)
     cluster.await_members()
     assert read(third) == {b"x" * 20_000}

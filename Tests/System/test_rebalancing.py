@@ -170,10 +170,16 @@ def await_phase(scenario, role, phase, subject):
 @pytest.mark.parametrize("role", ["joining", "leaving", "sending", "receiving"])
 def test_crash_fails_only_calls_to_that_node(new_cluster, role, phase):
     is_join = role in ("joining", "sending")
-    # At this rate a leave takes about five seconds and a join fifteen, so each phase can be seen.
+    # At this rate a join takes about fifteen seconds, so each phase can be seen.
     bandwidth = KEYS * (SIZE + 40) // 20
-    scenario = Scenario(new_cluster, 3 if is_join else 4, "--rebalance-bandwidth", bandwidth)
+    scenario = Scenario(
+        new_cluster, 3 if is_join else 4, "--rebalance-bandwidth", bandwidth, "--enable-chaos")
     cluster = scenario.cluster
+    if not is_join:
+        # The rate does not limit a leave, so its round trips must.
+        cluster.require("config", "set", "rebalance-concurrency", 1)
+        for node in cluster.members:
+            node.require("chaos", "set", "--direction", "out", "--delay", "10ms")
     with scenario.workload:
         subject = cluster.add(1)[0] if is_join else scenario.request_leave()
         victim = await_phase(scenario, role, phase, subject)

@@ -10,7 +10,7 @@ public struct NodeRebalanceSettings: Sendable {
     public var autoRemoveQuorum = RemovalQuorum.majority
     /// The maximum rate at which one node receives partitions, in bytes per second. A transfer is
     /// limited to 64 MiB per second while either side serves clients. Neither limit applies while
-    /// a member that is shutting down hands its partitions over. Default: 2 GiB.
+    /// a member is leaving. Default: 2 GiB.
     public var bandwidth = 2 << 30
     /// The maximum number of partitions that one node receives at once. Default: 8.
     public var concurrency = 8

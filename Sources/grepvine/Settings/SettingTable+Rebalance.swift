@@ -24,7 +24,7 @@ extension Setting {
             key: "rebalance.bandwidth", .bytes(ClusterSetting.bandwidthRange),
             to: \.node.rebalance.bandwidth, .limits,
             "Maximum bytes per second that one node receives while partitions move. It does not "
-                + "apply while a member hands its partitions over after SIGTERM."),
+                + "apply while a member is leaving."),
         Setting(
             key: "rebalance.concurrency", .integer(ClusterSetting.concurrencyRange),
             to: \.node.rebalance.concurrency, .limits,

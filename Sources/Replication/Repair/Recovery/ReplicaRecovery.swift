@@ -703,9 +703,9 @@ extension ReplicaRecovery {
     }
 
     /// The number of partitions to pull at once. A small partition takes a few round trips whatever
-    /// the bandwidth, and a member that is stopping has little time for all of them.
+    /// the bandwidth, and a member that leaves waits for all of them.
     private static func concurrency(_ context: NodeContext) -> Int {
-        context.configuration.rebalance.concurrency * (context.hasStoppingPeer ? 8 : 1)
+        context.configuration.rebalance.concurrency * (context.hasLeavingMember ? 8 : 1)
     }
 
     /// The number of partitions to copy at once. Clients' requests wait until all pages that have

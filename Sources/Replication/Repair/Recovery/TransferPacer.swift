@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Limits the rate at which a node requests pages of moving partitions. A request is charged the
 /// size of the previous page, and the difference is settled when its reply arrives. Nothing is
-/// charged while a member is stopping, because its supervisor will not wait for long.
+/// charged while a member leaves, because its operator or supervisor waits for it.
 package struct TransferPacer {
     /// The rate and the page size in bytes while the sender or the receiver serves clients.
     static let limitsUnderLoad = (bytesPerSecond: 64 << 20, pageBytes: 64 << 10)
@@ -21,7 +21,7 @@ package struct TransferPacer {
 
     /// When the next page may be requested. An idle node may run ahead, as timers are coarse.
     func readyAt(_ context: NodeContext) -> Instant {
-        guard !context.hasStoppingPeer else { return .start }
+        guard !context.hasLeavingMember else { return .start }
         return isUnderLoad(context) ? paidUntil : paidUntil - .milliseconds(5)
     }
 
@@ -40,7 +40,7 @@ package struct TransferPacer {
     }
 
     private func time(for bytes: Int, _ context: NodeContext) -> Duration {
-        guard !context.hasStoppingPeer else { return .zero }
+        guard !context.hasLeavingMember else { return .zero }
         var rate = max(1, context.configuration.rebalance.bandwidth)
         if isUnderLoad(context) { rate = min(rate, Self.limitsUnderLoad.bytesPerSecond) }
         return .nanoseconds(Int64(bytes) * 1_000_000_000 / Int64(rate))
@@ -48,6 +48,10 @@ package struct TransferPacer {
 }
 
 extension NodeContext {
-    /// Whether a peer is shutting down, and waits for the current plan before it exits.
-    var hasStoppingPeer: Bool { peers.all.contains { $0.isStopping && $0.isConnected } }
+    /// Whether a member waits for the current plan before it exits: the plan drains it, or it is
+    /// shutting down and can be drained only by the next plan.
+    var hasLeavingMember: Bool {
+        topology?.members.contains { $0.state == .leaving } == true
+            || peers.all.contains { $0.isStopping && $0.isConnected }
+    }
 }
