@@ -190,6 +190,7 @@ def test_crash_fails_only_calls_to_that_node(new_cluster, role, phase):
         wait_until(f"{victim} is back", lambda: victim.process.poll() == 0 or victim.is_ready())
         returned = time.monotonic()
         if not is_join:
+            cluster.members[-1].require("config", "set", "rebalance-concurrency", 8)
             scenario.await_exit(subject)
         cluster.await_members()
 
