@@ -5,10 +5,10 @@ import Synchronization
 extension GrepvineClient {
     /// Acquires a lease (a distributed lock with a TTL), runs `body`, and releases the lease.
     ///
-    /// The lease is renewed every third of `ttl` while `body` runs, and a failed renewal is
-    /// retried. Unless a renewal succeeds, `body` is cancelled with a fifth of `ttl` left. The
-    /// lease is also released after cancellation and after an attempt to acquire it whose outcome
-    /// is unknown. If the cluster is unreachable at that point, the lease expires instead.
+    /// The lease is renewed while `body` runs, and a failed renewal is retried. Unless a renewal
+    /// succeeds, `body` is cancelled with a fifth of `ttl` left. The lease is also released after
+    /// cancellation and after an attempt to acquire it whose outcome is unknown. If the cluster is
+    /// unreachable at that point, the client repeats the release in the background.
     ///
     /// Cancellation is passed on to `body`. The lease is renewed until `body` has ended, and its
     /// result is returned. <doc:Leases> has the details.
@@ -34,26 +34,42 @@ extension GrepvineClient {
         acquireTimeout: Duration = .seconds(60), _ body: (GrepvineLease) async throws -> Value
     ) async throws -> Value {
         defer { keepCallerIsolation() }
+        return try await holdLease(
+            GrepvineKey(name.grepvineBytes), ttl: ttl, acquireTimeout: acquireTimeout,
+            description: "\(configuration.name) on \(HostName.current)", events: { _ in }, body)
+    }
+
+    /// Like `withLease`, for a holder that must know until when it has the lease.
+    ///
+    /// - Parameter description: The holder's description for operators.
+    package func holdLease<Value: Sendable>(
+        _ name: GrepvineKey, ttl: Duration, acquireTimeout: Duration, description: String,
+        events: @escaping @Sendable (LeaseEvent) -> Void,
+        _ body: (GrepvineLease) async throws -> Value
+    ) async throws -> Value {
+        defer { keepCallerIsolation() }
         let ttl = min(ttl.clamped, ComputeCommand.maxLockTTL)
         guard ttl > .zero else {
             throw GrepvineError.notApplied(
                 .badRequest, "the time to live is \(ttl), it must be positive; nothing was sent")
         }
-        var claim = LeaseClaim(self, GrepvineKey(name.grepvineBytes), ttl: ttl)
+        var claim = LeaseClaim(self, name, ttl: ttl, description: description)
         let (lease, start) = try await observe(.acquireLease) {
             try await claim.acquire(until: SystemClock.instant() + acquireTimeout)
         }
+        events(.confirmed(at: start))
         let result: Result<(value: Value, validUntil: Instant), any Error>
         do {
             result = .success(
-                try await runWhileRenewing(lease, claim.holder, ttl, from: start, body))
+                try await runWhileRenewing(lease, claim.holder, ttl, from: start, events, body))
         } catch {
             result = .failure(error)
         }
         let end = SystemClock.instant()
-        let wasHeld = await claim.release()
+        let release = await claim.release()
+        if release == .failed { events(.releaseFailed) }
         let (value, validUntil) = try result.get()
-        guard wasHeld ?? (end < validUntil) else {
+        guard release == .held || release != .lost && end < validUntil else {
             throw GrepvineError.leaseLost("lease \(lease.name) was lost before its release")
         }
         return value
@@ -63,6 +79,7 @@ extension GrepvineClient {
     /// counted from when a request was sent, because the cluster cannot have applied it earlier.
     private func runWhileRenewing<Value: Sendable>(
         _ lease: GrepvineLease, _ holder: UInt64, _ ttl: Duration, from start: Instant,
+        _ events: @escaping @Sendable (LeaseEvent) -> Void,
         on caller: isolated (any Actor)? = #isolation, _ body: (GrepvineLease) async throws -> Value
     ) async throws -> (value: Value, validUntil: Instant) {
         try Task.checkCancellation()
@@ -73,6 +90,7 @@ extension GrepvineClient {
             do {
                 try await keepRenewing(lease.name, with: renewal, ttl, from: start) { time in
                     renewedAt.withLock { $0 = time }
+                    events(.confirmed(at: time))
                 }
             } catch let error as GrepvineError {
                 throw GrepvineError.leaseLost(error.cause)
@@ -102,7 +120,12 @@ extension GrepvineClient {
         Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
     }
 
-    /// Renews a lease every third of `ttl`, until the task is cancelled or the lease is lost.
+    /// The longest interval between renewals, unless a call may take longer. A renewal tells the
+    /// holder of a long lease that it was broken.
+    private static let maxRenewalInterval = Duration.seconds(10)
+
+    /// Renews a lease at least every third of `ttl`, until the task is cancelled or the lease is
+    /// lost.
     ///
     /// - Parameters:
     ///   - command: The renewal, which replies OK if the lease was still held.
@@ -112,8 +135,9 @@ extension GrepvineClient {
         renewed: (Instant) -> Void = { _ in }
     ) async throws -> Never {
         var start = start
+        let interval = min(ttl / 3, max(Self.maxRenewalInterval, configuration.timeout))
         while true {
-            try await Task.sleep(for: max(.zero, start + ttl / 3 - SystemClock.instant()))
+            try await Task.sleep(for: max(.zero, start + interval - SystemClock.instant()))
             start = try await observe(.renewLease) {
                 try await renew(name, command, ttl, until: start + Self.usablePart(of: ttl))
             }
@@ -133,16 +157,27 @@ extension GrepvineClient {
             // A quarter of the TTL leaves time for a second attempt after a timeout.
             operations.timeout = min(configuration.timeout, ttl / 4, deadline - start)
             do {
-                if try await operations.execute(command, on: name).reply == .ok { return start }
+                let reply = try await operations.execute(command, on: name).reply
+                if reply == .ok { return start }
+                if reply == LockStep.brokenReply { reason = ": an operator has broken it" }
                 break
             } catch let failure as GrepvineError where failure.isRetryable {
                 reason = ": \(failure.cause)"
             }
-            try await Task.sleep(for: min(ttl / 20, max(.zero, deadline - SystemClock.instant())))
+            let delay = min(ttl / 20, Self.maxRenewalInterval)
+            try await Task.sleep(for: min(delay, max(.zero, deadline - SystemClock.instant())))
         }
         throw GrepvineError.notApplied(
             .conflict, "lease \(name) was lost before it could be renewed\(reason)")
     }
+}
+
+/// What the caller of `holdLease` learns about its lease.
+package enum LeaseEvent: Sendable {
+    /// The lease lasts for its TTL from this time.
+    case confirmed(at: Instant)
+    /// The lease may stay taken until it expires.
+    case releaseFailed
 }
 
 /// The closure of `withLease`. It runs in a child task, so that it can be cancelled without its

@@ -6,18 +6,30 @@ import GrepvineTransport
 /// All attempts name the same holder, so a second one only extends what the first has taken. For
 /// that reason nothing is released between them: a delayed release could end the later lease.
 struct LeaseClaim: Sendable {
+    /// What a release has found.
+    enum Release {
+        case held, lost
+        /// The lease has ended, possibly through a delayed request.
+        case unknown
+        /// The cluster has not confirmed the release.
+        case failed
+    }
+
     private let client: GrepvineClient
     private let name: GrepvineKey
     private let ttl: Duration
+    private let description: String
     let holder = UInt64.random(in: 0 ... .max)
     private var mayHoldLease = false
-    /// The connections on which an attempt has gone unanswered.
-    private var unresolvedConnections: Set<UInt64> = []
+    /// Whether an attempt has gone unanswered, and may still run.
+    private var hasUnresolvedAttempt = false
 
-    init(_ client: GrepvineClient, _ name: GrepvineKey, ttl: Duration) {
+    /// - Parameter description: The holder's description for operators.
+    init(_ client: GrepvineClient, _ name: GrepvineKey, ttl: Duration, description: String) {
         self.client = client
         self.name = name
         self.ttl = ttl
+        self.description = description
     }
 
     /// Acquires the lease and returns it with the time at which the successful request was sent.
@@ -48,10 +60,17 @@ struct LeaseClaim: Sendable {
 
     private mutating func attempt() async throws -> (GrepvineLease, Instant) {
         let start = SystemClock.instant()
-        let step = await send(
-            .acquire(holder: holder, ttl: max(ttl, .milliseconds(1)), replacing: nil))
-        unresolvedConnections.formUnion(step.unresolvedConnections)
-        if !step.unresolvedConnections.isEmpty { mayHoldLease = true }
+        let attempt = LockStep.acquire(
+            holder: holder, ttl: max(ttl, .milliseconds(1)), client: Array(description.utf8))
+        let step = await Self.send(attempt, name, client)
+        if step.isUnresolved {
+            hasUnresolvedAttempt = true
+            mayHoldLease = true
+        }
+        guard try step.reply.get() != LockStep.lateReply else {
+            throw GrepvineError.notApplied(
+                .timedOut, "the request for lease \(name) reached its owners too late")
+        }
         guard case .status(let text) = try step.reply.get(), let token = GrepvineVersion(text)
         else {
             throw GrepvineError.notApplied(.conflict, "lease \(name) is held by another client")
@@ -65,36 +84,51 @@ struct LeaseClaim: Sendable {
     }
 
     /// Releases the lease, even if the task is cancelled.
-    ///
-    /// - Returns: Whether the lease was still held; nil if that is unknown.
     @discardableResult
-    func release() async -> Bool? {
-        let command = ComputeCommand.release(holder: holder, nil)
+    func release() async -> Release {
         // A hung node runs its attempt when it resumes, and would take the lease for nobody.
-        for connection in unresolvedConnections {
-            client.sendAndForget(.atomic(name, AtomicCommand(lock: command)), on: connection)
-        }
-        return try? await client.observe(.releaseLease) {
-            var step = await send(command)
-            var isFirst = step.unresolvedConnections.isEmpty
-            if case .failure(let failure as GrepvineError) = step.reply, failure.isTransient {
-                step = await send(command)
-                isFirst = isFirst && step.unresolvedConnections.isEmpty
+        let command = LockStep.release(holder: holder, voidsAttempts: hasUnresolvedAttempt)
+        do {
+            return try await client.observe(.releaseLease) { () async throws -> Release in
+                var step = await Self.send(command, name, client)
+                var isFirst = !step.isUnresolved
+                if case .failure(let failure as GrepvineError) = step.reply, failure.isTransient {
+                    step = await Self.send(command, name, client)
+                    isFirst = isFirst && !step.isUnresolved
+                }
+                let wasHeld = try step.reply.get() == .ok
+                // A delayed request may have released the lease, or taken it again after its loss.
+                guard !hasUnresolvedAttempt else { return .unknown }
+                return wasHeld ? .held : isFirst ? .lost : .unknown
             }
-            let wasHeld = try step.reply.get() == .ok
-            // A delayed request may have released the lease, or taken it again after its loss.
-            guard unresolvedConnections.isEmpty else { return nil }
-            return wasHeld || isFirst ? wasHeld : nil
+        } catch {
+            keepSending(command)
+            return .failed
         }
     }
 
-    /// Sends a command from an unstructured task. Cancellation must neither prevent a release nor
+    /// Repeats a release in the background, until the lease has expired or the client has ended.
+    private func keepSending(_ release: LockStep) {
+        let expiry = SystemClock.instant() + ttl
+        let interval = max(client.configuration.timeout, .seconds(1))
+        Task<Void, Never> { [weak client, name] in
+            while SystemClock.instant() + interval < expiry {
+                try? await Task.sleep(for: interval)
+                guard let client else { return }
+                let reply = await Self.send(release, name, client).reply
+                guard case .failure(let failure as GrepvineError) = reply, failure.isRetryable
+                else { return }
+            }
+        }
+    }
+
+    /// Sends a step from an unstructured task. Cancellation must neither prevent a release nor
     /// abandon a request that the release could overtake.
-    private func send(_ command: ComputeCommand) async -> (
-        reply: Result<CommandReply, any Error>, unresolvedConnections: [UInt64]
-    ) {
+    private static func send(_ command: LockStep, _ name: GrepvineKey, _ client: GrepvineClient)
+        async -> (reply: Result<CommandReply, any Error>, isUnresolved: Bool)
+    {
         defer { keepCallerIsolation() }
-        return await Task { [client, name] in
+        return await Task {
             var call: PendingCall?
             do {
                 let request = TypedRequest.outcome(of: AtomicCommand(lock: command), on: name)
@@ -104,9 +138,9 @@ struct LeaseClaim: Sendable {
                 if case .error(let text, let code) = reply {
                     throw GrepvineError(reply: text, code, isDefinite: true)
                 }
-                return (.success(reply), typedCall.call.unresolvedConnections)
+                return (.success(reply), !typedCall.call.unresolvedConnections.isEmpty)
             } catch {
-                return (.failure(error), call?.unresolvedConnections ?? [])
+                return (.failure(error), call?.unresolvedConnections.isEmpty == false)
             }
         }.value
     }

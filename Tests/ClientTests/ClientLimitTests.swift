@@ -74,9 +74,7 @@ struct ClientLimitTests {
             await node.data(1)
             node.onRequest { _ in .reply(.atomic(.ok, .zero)) }
             let operations = KeyOperations(client)
-            for step in [
-                ComputeCommand.renew(holder: 1, ttl: .seconds(1)), .release(holder: 1, nil),
-            ] {
+            for step in [LockStep.renew(holder: 1, ttl: .seconds(1)), .release(holder: 1)] {
                 let outcome = try await operations.execute(AtomicCommand(lock: step), on: "l")
                 #expect(outcome.reply == .ok)
             }

@@ -28,7 +28,7 @@ struct FencedReadTests {
             let isNew = level == .quorum || level == .all || version == newVersion
             return .reply(.entry(entry(key, isNew: isNew)))
         case .atomic(_, let command):
-            guard command.isLock, case .acquire? = ComputeCommand(command.arguments) else {
+            guard case .acquire? = LockStep(command) else {
                 return .reply(.atomic(.ok, newVersion))
             }
             return .reply(.atomic(.status("\(newVersion)"), newVersion))

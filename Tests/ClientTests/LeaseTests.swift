@@ -122,7 +122,7 @@ struct LeaseTests {
                 try await client.withLease("job", acquireTimeout: .zero) { _ in }
             }
             #expect(failure?.code == .timedOut && failure?.isDefinite == true)
-            #expect(node.data.map(Self.step) == [.acquire, .release, .release])
+            #expect(node.data.map(Self.step) == [.acquire, .release])
         }
     }
 
@@ -141,14 +141,14 @@ struct LeaseTests {
         try await withNode(react) { client, node in
             let sent = try await client.withLease("job", ttl: .seconds(600)) { _ in node.data }
             #expect(sent.map(Self.step) == [.acquire, .acquire, .acquire, .acquire])
-            #expect(Set(sent.map(Self.arguments)).count == 1)
+            #expect(Set(sent.map { Self.arguments($0)[2] }).count == 1)
         }
     }
 
     /// Counter-example: A node hangs with a request to acquire. The client gets the lease from
     /// another owner, does its work and releases it. The node resumes, and takes the lease for a
-    /// holder that has gone. The release that follows on the same connection ends it at once.
-    @Test("a hung node that has a request to acquire a lease also gets its release")
+    /// holder that has gone. The release therefore tells the owners to refuse that holder.
+    @Test("a release voids the attempt that a hung node still has")
     func releaseAtHungNode() async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
@@ -169,8 +169,11 @@ struct LeaseTests {
             await first.data(earlier + 1)
             for node in cluster.nodes[1...] { node.suspect(first) }
             try await holder
-            let received = await first.data(earlier + 2).dropFirst(earlier)
-            #expect(received.map(Self.step) == [.acquire, .release])
+            let steps = cluster.nodes[1...].flatMap(\.data).compactMap { exchange -> LockStep? in
+                guard case .atomic(_, let command) = exchange.request else { return nil }
+                return LockStep(command)
+            }
+            #expect(steps.contains { if case .release(_, true) = $0 { true } else { false } })
         }
     }
 
@@ -245,6 +248,29 @@ struct LeaseTests {
             }
             #expect(failure?.code == .leaseLost && failure?.isDefinite == false)
             #expect(failure?.isRetryable == false)
+        }
+    }
+
+    @Test("a release that has failed twice is repeated in the background")
+    func backgroundRelease() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        let releases = Journal<Void>()
+        let refusal = Response.failure(GrepvineError.notApplied(.unavailable, "no majority"))
+        cluster.onData { exchange in
+            let step = Self.step(exchange)
+            if step == .release { releases.add(()) }
+            return .reply(step == .release ? refusal : Self.granted(step))
+        }
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
+        configuration.timeout = .seconds(1)
+        try await withGrepvineClient(configuration) { client in
+            try await client.withLease("job", ttl: .seconds(600), acquireTimeout: .seconds(600)) {
+                _ in
+            }
+            let count = releases.all.count
+            await releases.count(count + 1)
+            #expect(releases.all.count > count)
         }
     }
 

@@ -398,7 +398,7 @@ extension ClientEventLoop {
     ) throws(MsgpackError) {
         switch (link.state, FrameKind(rawValue: header.kind)) {
         case (.handshaking, .welcome):
-            handleWelcome(link, unsafe try HandshakeWelcome(decoding: body))
+            handleWelcome(link, unsafe try HandshakeWelcome(decoding: body), clock: header.clock)
         case (.handshaking, .rejected):
             var failure = unsafe try GrepvineError(decoding: body)
             failure.message = "\(link.address) rejected the handshake: \(failure.message)"
@@ -446,8 +446,9 @@ extension ClientEventLoop {
                 timeout: configuration.timeout, at: now, isInternal: true))
     }
 
-    private func handleWelcome(_ link: NodeLink, _ welcome: HandshakeWelcome) {
+    private func handleWelcome(_ link: NodeLink, _ welcome: HandshakeWelcome, clock: UInt64) {
         if let failure = handshakeFailure(for: welcome, from: link) { return fail(link, failure) }
+        recordClusterTime(clock)
         instruments?.connected(to: link.address, welcome)
         link.state = .ready
         link.recordWorkingAddress()

@@ -284,9 +284,17 @@ struct LinkTracking {
 /// Tracked reads and polls for invalidations (docs/design/client.md).
 extension ClientEventLoop {
     /// Returns the request to send for a call. A tracked read becomes an ordinary one if the node
-    /// cannot track it, or if another read is about to store its key.
+    /// cannot track it, or if another read is about to store its key. An attempt to take a lock gets
+    /// the cluster time, so that it is void if it arrives late.
     @inline(__always)
     func wireRequest(of call: PendingCall, on link: NodeLink) -> Request {
+        if case .atomic(let key, let command) = call.request, command.isLock,
+            case .acquire(let holder, let ttl, let client, _)? = LockStep(command)
+        {
+            let step = LockStep.acquire(
+                holder: holder, ttl: ttl, client: client, sentAt: clusterTime)
+            return .atomic(key, AtomicCommand(lock: step))
+        }
         guard let nearCache, case .trackedGet(let key, let atLeast) = call.request else {
             return call.request
         }

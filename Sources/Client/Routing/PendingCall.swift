@@ -195,8 +195,8 @@ extension PendingCall {
     /// lose a lease, or keep one too long.
     var skipsQueue: Bool {
         guard case .atomic(_, let command) = request, command.isCompute else { return isInternal }
-        switch ComputeCommand(command.arguments) {
-        case .renew, .release: return true
+        switch (ComputeCommand(command.arguments), LockStep(command)) {
+        case (.renew?, _), (.release?, _), (_, .renew?), (_, .release?): return true
         default: return isInternal
         }
     }

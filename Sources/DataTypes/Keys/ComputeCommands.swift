@@ -23,6 +23,10 @@ extension AtomicCommand {
 
     private static let computeHandler: Handler = {
         (value, arguments, context) throws(CommandFailure) in
+        let whole = AtomicCommand(arguments.all)
+        if context.isSystemRecord, let step = LockStep(whole) {
+            return try LockRecord.apply(step, name: whole.lockName, to: &value, at: context.now)
+        }
         guard let command = ComputeCommand(arguments.all),
             context.isSystemRecord == (arguments.name == ComputeCommand.leaseName),
             TagKey.contains(context.key) == (command == .createTag || command == .invalidateTag)
@@ -47,7 +51,7 @@ extension AtomicCommand {
             if let text = value.map({ String(decoding: $0.bytes, as: UTF8.self) }),
                 text != "\(holder)", text != replacing?.description
             {
-                return AtomicCommand(arguments.all).isLock ? .null : .text(text)
+                return .text(text)
             }
             value = record("\(holder)", ttl)
         case .renew(let holder, let ttl):

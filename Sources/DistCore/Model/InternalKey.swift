@@ -54,6 +54,11 @@ package enum InternalKey {
         return self.key(in: Partition(of: key), suffix: [systemMarker] + name.utf8)
     }
 
+    /// Whether `key` is that of a lock's record.
+    package static func isLock(_ key: [UInt8]) -> Bool {
+        isSystemRecord(key) && key.drop { $0 != UInt8(ascii: "}") }.starts(with: "}slock:".utf8)
+    }
+
     package static func isSystemRecord(_ key: [UInt8]) -> Bool {
         guard contains(key), let tagEnd = key.firstIndex(of: UInt8(ascii: "}")) else {
             return false

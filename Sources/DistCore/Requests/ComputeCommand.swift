@@ -17,8 +17,7 @@ package enum ComputeCommand: Hashable, Sendable {
     /// null. Without a value, writes a new placeholder.
     case fill(ifVersion: GrepvineVersion, Value?)
     /// Takes or extends the lease and replies OK. Otherwise replies with the decimal number of the
-    /// other holder (null for a lock), or the placeholder of a "not found" result other than
-    /// `replacing`.
+    /// other holder, or the placeholder of a "not found" result other than `replacing`.
     case acquire(holder: UInt64, ttl: Duration, replacing: GrepvineVersion?)
     /// Extends the lease and replies OK if the holder still has it, and else replies null.
     case renew(holder: UInt64, ttl: Duration)
@@ -79,7 +78,7 @@ package enum ComputeCommand: Hashable, Sendable {
 
     static let inspectID = CommandID(inspectName)
     package static let fillID = CommandID(fillName)
-    fileprivate static let leaseID = CommandID(leaseName)
+    static let leaseID = CommandID(leaseName)
     fileprivate static let createTagID = CommandID(createTagName)
     package static let invalidateTagID = CommandID(invalidateTagName)
 }
@@ -101,9 +100,8 @@ extension ComputeCommand {
                 return nil
             }
             self = .fill(ifVersion: version, value)
-        case (Self.leaseName, 5), (Self.leaseName, 6):
-            let maxTTL = arguments.count == 6 ? Self.maxLockTTL : Self.maxLeaseTTL
-            guard let command = Self.leaseCommand(words, maxTTL: maxTTL) else { return nil }
+        case (Self.leaseName, 5):
+            guard let command = Self.leaseCommand(words) else { return nil }
             self = command
         default: return nil
         }
@@ -122,16 +120,16 @@ extension ComputeCommand {
         }
     }
 
-    private static func leaseCommand(_ words: [String], maxTTL: Duration) -> ComputeCommand? {
+    private static func leaseCommand(_ words: [String]) -> ComputeCommand? {
         let placeholder = GrepvineVersion(words[4])
         guard let holder = UInt64(words[2]), let milliseconds = UInt32(words[3]),
             placeholder != nil || words[4].isEmpty
         else { return nil }
         let ttl = Duration.milliseconds(milliseconds)
         switch words[1] {
-        case "acquire" where ttl <= maxTTL:
+        case "acquire" where ttl <= maxLeaseTTL:
             return .acquire(holder: holder, ttl: ttl, replacing: placeholder)
-        case "renew" where ttl <= maxTTL: return .renew(holder: holder, ttl: ttl)
+        case "renew" where ttl <= maxLeaseTTL: return .renew(holder: holder, ttl: ttl)
         case "release" where ttl <= maxNotFoundTTL:
             return .release(holder: holder, placeholder.map { NotFound(placeholder: $0, ttl: ttl) })
         default: return nil
@@ -165,14 +163,6 @@ extension AtomicCommand {
         }
     }
 
-    /// Creates a step of the lease that `withLease` takes. Such a *lock* has a record of its own,
-    /// and the reply to its `acquire` is the fencing token instead of OK.
-    package init(lock step: ComputeCommand) {
-        self.init(AtomicCommand(step).arguments.map { Array($0) } + [Array("lock".utf8)])
-    }
-
-    package var isLock: Bool { arguments.count == 6 && id == ComputeCommand.leaseID }
-
     private init(
         lease action: String, _ holder: UInt64, _ ttl: Duration, _ placeholder: GrepvineVersion?
     ) {
@@ -181,7 +171,7 @@ extension AtomicCommand {
             placeholder?.description ?? "")
     }
 
-    /// Whether this has the name of a `ComputeCommand`.
+    /// Whether this has the name of a `ComputeCommand` or a `LockStep`.
     package var isCompute: Bool {
         id == ComputeCommand.inspectID || id == ComputeCommand.fillID
             || id == ComputeCommand.leaseID || isForTag

@@ -66,7 +66,13 @@ extension Request {
         case .repair(let request): request.startsRepair ? "start a repair" : nil
         case .chaos(.set): "inject faults"
         case .chaos(.heal): "remove injected faults"
-        case .get, .set, .delete, .expire, .atomic, .grep, .grepNext, .grepCancel, .topology,
+        case .atomic(let key, let command):
+            if case .revoke(_, let isForced)? = LockStep(command) {
+                "break lease \(key)" + (isForced ? " by force" : "")
+            } else {
+                nil
+            }
+        case .get, .set, .delete, .expire, .grep, .grepNext, .grepCancel, .topology,
             .members, .explain, .settings, .keyring(.list), .chaos(.show), .health,
             .topologyReport, .stopCheck, .access, .ingest, .prefixRule, .commands, .subscription,
             .trackedGet, .invalidations, .changes, .changesNext, .changesCancel, .statistics, .job,
@@ -98,6 +104,7 @@ extension AtomicCommand {
         if let definition, definition.traits.contains(.clientRequest) {
             return Operation(definition.access.rule, key, definition.isWrite ? .readWrite : .read)
         }
+        if LockStep(self)?.isAdministrative == true { return nil }
         switch name {
         case ComputeCommand.inspectName: return Operation(.get, key, .read)
         case ComputeCommand.fillName, ComputeCommand.leaseName:

@@ -111,6 +111,13 @@ struct RPCAuthorization {
                 "user \(caller.name) may not read all of the selected keys, so a complete listing"
                     + " is impossible; to select its own keys, use --prefix")
         }
+        if case .grep(let query) = request, query.filter.contentType == .system,
+            caller.permissions.scope(for: .grep) != nil
+        {
+            return GrepvineError.notApplied(
+                .permissionDenied,
+                "user \(caller.name) may not list leases, because it may not read all keys")
+        }
         if let prefix = request.searchedPrefix,
             caller.permissions.scope(for: .grep)?.excludes(prefix: prefix) == true
         {

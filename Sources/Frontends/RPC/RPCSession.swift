@@ -344,7 +344,8 @@ package final class RPCSession {
         switch node.handleHello(hello, from: address) {
         case .success(let welcome):
             let reply = FrameHeader(
-                kind: FrameKind.welcome.rawValue, requestID: header.requestID, epoch: welcome.epoch)
+                kind: FrameKind.welcome.rawValue, requestID: header.requestID, epoch: welcome.epoch,
+                clock: hello.node == nil ? node.context.clockForClients.rawValue : 0)
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
             if hello.isNoTouch { node.context.noTouchSessions.insert(id) }

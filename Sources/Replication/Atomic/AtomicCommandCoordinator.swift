@@ -451,14 +451,21 @@ extension AtomicCommandCoordinator {
         var needsToken = false
         let count = replica.store.expiringInternalKeys
         let limit = systemRecordLimit(context)
-        switch ComputeCommand(command.arguments) {
-        case .acquire where count >= 2 * limit:
-            let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
-            return context.reply(
-                .failure(GrepvineError(.overloaded, cause: cause, outcome: .notApplied)), to: id)
-        case .acquire: needsToken = command.isLock
-        case .release(let holder, _?) where count >= limit / 2 && !command.isLock:
+        let step = LockStep(command)
+        switch (ComputeCommand(command.arguments), step) {
+        case (.acquire?, _), (_, .acquire?):
+            guard count < 2 * limit else {
+                let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
+                let failure = GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
+                return context.reply(.failure(failure), to: id)
+            }
+            needsToken = step != nil
+            if let step { command = AtomicCommand(lock: step, name: key) }
+        case (.release(let holder, _?)?, _) where count >= limit / 2:
             command = AtomicCommand(.release(holder: holder, nil))
+        case (_, .release(let holder, _)?) where count >= 2 * limit:
+            command = AtomicCommand(lock: .release(holder: holder))
+        case (_, let step?): command = AtomicCommand(lock: step, name: key)
         default: break
         }
         let isLease = command.name == ComputeCommand.leaseName

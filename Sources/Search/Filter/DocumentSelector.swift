@@ -37,7 +37,11 @@ package struct DocumentSelector: Sendable {
     package func admits(
         key: UnsafeRawBufferPointer, contentType type: GrepvineContentType, written: GrepvineTime
     ) -> Bool {
-        if type.isHidden { return false }
+        if type.isHidden {
+            // `grepvine leases` asks for the type of system records, and gets only those of locks.
+            guard contentType == .system, scope == nil, unsafe InternalKey.isLock(Array(key))
+            else { return false }
+        }
         if let contentType, contentType != type.unchunked {
             guard contentType == .anyCollection, type.isCollection else { return false }
         }

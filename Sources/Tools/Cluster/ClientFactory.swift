@@ -22,7 +22,7 @@ package struct ClientFactory: Sendable {
             setupError = error
         }
         switch name {
-        case "grep", "keys", "backup create", "export":
+        case "grep", "keys", "backup create", "export", "leases":
             configuration.grepTimeout = values[.timeout]
         // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
         case "await-sync", "jobs wait", "watch": return

@@ -2,17 +2,18 @@ import CLinux
 import Glibc
 import Grepvine
 import GrepvineDistCore
-import GrepvineTransport
 
 extension Command {
     package static let lock = Command(
         "lock", arguments: "NAME -- COMMAND [ARG…]", arity: 2...10_000,
         summary: "Run a command while holding a distributed lock.",
         details: [
-            "The lock is a lease that is renewed while the command runs and released when"
-                + " it exits; the exit code is the command's. If the lease cannot be renewed,"
-                + " for example because no majority of replicas is reachable, the command is"
-                + " sent SIGTERM with a fifth of --lease left.",
+            "The lock is a lease that is renewed while the command or any process that it has"
+                + " started runs, and is then released; the exit code is the command's. SIGINT,"
+                + " SIGTERM, SIGHUP and SIGQUIT are passed on to all these processes.",
+            "If the lease cannot be renewed, for example because no majority of replicas is"
+                + " reachable, they get SIGTERM with a fifth of --lease left, and SIGKILL with a"
+                + " tenth. If `grepvine lock` is killed, so are they.",
             "GREPVINE_LEASE_TOKEN gives the command a fencing token, higher than that of"
                 + " every earlier lease of this name. Systems that the command writes to can"
                 + " reject lower tokens.",
@@ -24,19 +25,32 @@ extension Command {
         let name = invocation.key
         let ttl = values[.lease]
         let wait = values[.lockWait]
+        let console = invocation.console
+        let job = LockedJob(ttl: ttl)
+        let events: @Sendable (LeaseEvent) -> Void = { event in
+            switch event {
+            case .confirmed(let time): job.confirm(at: time)
+            case .releaseFailed:
+                console.warn("lease \(name) may not have been released; it ends when it expires")
+            }
+        }
+        let description = "process \(getpid()) on \(console.hostName)"
         return try await invocation.cluster.use { client in
             do {
                 return try await cancellingOnSignal {
-                    try await client.withLease(name, ttl: ttl, acquireTimeout: wait) { lease in
+                    try await client.holdLease(
+                        name, ttl: ttl, acquireTimeout: wait, description: description,
+                        events: events
+                    ) { lease in
                         if let code = deferredSignalExitCode() { return code }
                         setenv("GREPVINE_LEASE_TOKEN", lease.token.description, 1)
-                        return try await runChildProcess(commandLine)
+                        return try await job.run(commandLine, on: console)
                     }
                 }
             } catch let failure as GrepvineError
                 where [.conflict, .leaseLost].contains(failure.code)
             {
-                invocation.console.warn(failure.message)
+                console.warn(failure.message)
                 return .negative
             }
         }
@@ -66,26 +80,4 @@ private func cancellingOnSignal(
 private func deferredSignalExitCode() -> ExitCode? {
     let number = grepvine_deferred_signal()
     return number == 0 ? nil : ExitCode(rawValue: 128 + number)
-}
-
-/// Runs a process that inherits this one's terminal, open files and environment, until it exits.
-/// If the task is cancelled, sends SIGTERM and keeps waiting.
-private func runChildProcess(_ commandLine: [[UInt8]]) async throws -> ExitCode {
-    let arguments: [UnsafeMutablePointer<CChar>?] = commandLine.map { $0.withPath { strdup($0) } }
-    let process = grepvine_spawn_process(arguments + [nil])
-    for argument in arguments { free(argument) }
-    guard process > 0 else {
-        let name = String(decoding: commandLine[0], as: UTF8.self)
-        throw CommandError("\(name): \(String(cString: strerror(Int32(-process))))")
-    }
-    return await withTaskCancellationHandler {
-        await withCheckedContinuation { continuation in
-            @Sendable func wait() {
-                continuation.resume(returning: ExitCode(rawValue: grepvine_wait_process(process)))
-            }
-            if !WorkerThread.detach("child-process", body: wait) { wait() }
-        }
-    } onCancel: {
-        kill(pid_t(process), SIGTERM)
-    }
 }

@@ -7,7 +7,7 @@ extension Setting {
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
-            "mcp", "import", "export", "watch", "stats", "top",
+            "mcp", "import", "export", "watch", "stats", "top", "leases", "leases break",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
@@ -35,7 +35,7 @@ extension Setting {
             .duration(.milliseconds(1)...(.seconds(86_400))), default: .text("60s"), .connection,
             for: ["await-sync"], "Maximum time to wait for all replicas to be in sync."),
         consistency, lockWait, readyWait, lease, nodeCount, ttl, forceKeyring, retrying, decode,
-        atLeast, partition, watchRepair, contentType,
+        atLeast, partition, watchRepair, contentType, breakWait, forceBreak,
     ]
 
     package static let server = Flag<[GrepvineAddress]>(
@@ -63,6 +63,12 @@ extension Setting {
     static let lease = Flag<Duration>(
         flag: "lease", .duration(.seconds(1)...(.seconds(86_400))), default: .text("30s"), .general,
         for: ["lock"], "Time until the lock expires if its holder dies.")
+    static let breakWait = Flag<Duration>(
+        flag: "wait", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .general,
+        for: ["leases break"], "How long to wait for the lease to end.")
+    static let forceBreak = Flag<Bool>(
+        flag: "force", .toggle, .general, for: ["leases break"],
+        "End the lease at once. If its holder still runs, two jobs can overlap.")
     package static let nodeCount = Flag<Int>(
         flag: "nodes", .integer(1...9), default: .text("3"), .general, for: ["dev"],
         "Number of nodes to run, on consecutive ports.")
@@ -143,7 +149,7 @@ extension Setting {
         for: [
             "get", "set", "status", "members", "explain", "repair", "await-sync", "config show",
             "config set", "config list", "bench", "inspect", "stats", "top", "keys",
-            "load", "import", "version",
+            "load", "import", "version", "leases",
             "keyring list", "keyring add", "keyring use", "keyring remove",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands,
         "Print the output as JSON.")

@@ -25,7 +25,7 @@ extension Command {
     ]
     private static let maintenance: [Command] = [
         .backupCreate, .backupVerify, .backupList, .restore, .jobs, .jobsList, .jobsShow,
-        .jobsCancel, .jobsWait, .compact, .repair, .awaitSync, .inspect,
+        .jobsCancel, .jobsWait, .leases, .leasesBreak, .compact, .repair, .awaitSync, .inspect,
     ]
     private static let security: [Command] = [
         .certsCreate, .certsClient, .certsRenew, .userAdd, .userList, .userRemove, .tokenCreate,

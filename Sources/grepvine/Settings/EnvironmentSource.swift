@@ -2,9 +2,10 @@ import GrepvineTools
 
 /// Reads settings from environment variables that begin with `GREPVINE_`.
 enum EnvironmentSource {
-    /// Variables that are used by scripts, tests and container images and are not settings.
+    /// Variables that are used by `lock`, scripts, tests and container images and are not settings.
     private static let ignoredVariables: Set = [
-        "GREPVINE_BINARY", "GREPVINE_FUZZ", "GREPVINE_GREP_TREE", "GREPVINE_VERSION",
+        "GREPVINE_BINARY", "GREPVINE_FUZZ", "GREPVINE_GREP_TREE", "GREPVINE_LEASE_TOKEN",
+        "GREPVINE_VERSION",
     ]
 
     static func apply(

@@ -202,8 +202,8 @@ struct ComputeCommandTests {
 
     @Test("a lock does not name its holder")
     func lock() throws {
-        let rival = ComputeCommand.acquire(holder: 2, ttl: .seconds(5), replacing: nil)
-        let requests = [Self.acquire, rival].map { Request.atomic("k", AtomicCommand(lock: $0)) }
+        let steps = [1, 2].map { LockStep.acquire(holder: $0, ttl: .seconds(5)) }
+        let requests = steps.map { Request.atomic("k", AtomicCommand(lock: $0)) }
         #expect(try responses(to: requests, Self.cluster()).last == .atomic(.null, .zero))
     }
 

@@ -60,17 +60,43 @@ void grepvine_cork(int descriptor);
 /// Raises the soft limit on open files to the hard limit and returns the resulting limit.
 int64_t grepvine_raise_descriptor_limit(void);
 
-/// Records the first SIGINT, SIGTERM or SIGHUP instead of ending the process, until a child is
-/// spawned. Signals that are ignored stay ignored.
+/// Records the first SIGINT, SIGTERM, SIGHUP or SIGQUIT instead of ending the process, until a job
+/// is started. Signals that are ignored stay ignored.
 void grepvine_defer_signals(void);
 /// Returns the signal that `grepvine_defer_signals` recorded, or 0.
 int grepvine_deferred_signal(void);
-/// Spawns a child process from the null-terminated argument vector `words`, searching PATH. SIGINT,
-/// SIGTERM and SIGHUP are forwarded to the child from then on. Returns its pid, or -errno.
-int64_t grepvine_spawn_process(char *const *argv);
-/// Waits for a child process to exit. Returns its exit code, 128 plus the signal number if it was
-/// killed (as shells do), or -1 if waiting fails.
-int grepvine_wait_process(int64_t process);
+
+/// A command and all its descendants, under a supervisor process that kills them if the caller dies.
+typedef struct grepvine_job grepvine_job;
+
+/// Every event but the first says that no process of the job is left.
+enum grepvine_job_event_kind {
+    /// The command has exited, and other processes still run.
+    grepvine_job_lingers,
+    /// `number` is the command's exit code, or 128 plus the number of the signal that ended it.
+    grepvine_job_exited,
+    /// The command could not be started, and `number` is the errno value.
+    grepvine_job_failed,
+    /// A deadline has passed.
+    grepvine_job_stopped,
+    /// The supervisor was killed.
+    grepvine_job_unsupervised,
+};
+
+struct grepvine_job_event {
+    enum grepvine_job_event_kind kind;
+    int number;
+};
+
+/// Starts a job from a null-terminated argument vector, searching PATH, and forwards the four signals
+/// to it from then on. Its processes get SIGTERM at `stop_at` and SIGKILL at `kill_at`, both values
+/// of `grepvine_monotonic_time`. Returns -ENOTSUP if /proc does not show the caller.
+int grepvine_job_start(char *const *argv, int64_t stop_at, int64_t kill_at, grepvine_job **job);
+/// Replaces the deadlines. Once `stop_at` has passed, `kill_at` can only be brought forward.
+void grepvine_job_set_deadlines(grepvine_job *job, int64_t stop_at, int64_t kill_at);
+/// Waits for the next event.
+struct grepvine_job_event grepvine_job_next_event(grepvine_job *job);
+void grepvine_job_destroy(grepvine_job *job);
 
 /// Returns whether `count` bytes of a mapped file are resident in memory, so that reading them
 /// needs no disk I/O.
