@@ -91,6 +91,18 @@ final class AccessTests {
         #expect(all.code == .failure && all.output == "")
     }
 
+    @Test("every form of a listing shows a token its own keys")
+    func listings() async throws {
+        try await start(1)
+        #expect(await run("set team/a ours").code == .success)
+        let token = await run("token create --role read --prefix team/").output.trimmed
+        for form in ["keys", "keys --long", "keys --json", "keys --long --consistency quorum"] {
+            let result = await run("\(form) --token \(token)")
+            #expect(result.code == .success, "\(form): \(result.errors)")
+            #expect(result.output.contains("team/a") && !result.output.contains("other/a"))
+        }
+    }
+
     @Test("an import needs statistics only if the cluster may evict", arguments: [false, true])
     func importWithoutStatistics(evicts: Bool) async throws {
         try await start(1, evicts: evicts)

@@ -12,16 +12,19 @@ package struct EntryReader {
     /// The first page is not retried, so that a wrong address fails at once.
     private var retryLimit = Duration.zero
     private let maxBatchSize: Int
-    private let level: GrepvineConsistency
+    private let level: GrepvineConsistency?
     private var batchSize = 16
 
-    package init(_ values: ResolvedSettings, maxBatchSize: Int, atQuorum: Bool = true)
-        throws(CommandError)
-    {
-        pages = try KeyPager(
-            values, fromAllOwners: atQuorum,
-            consistency: atQuorum ? .quorum : .one)
-        level = atQuorum ? .quorum : .one
+    /// Reads every selected key at QUORUM, and fails if the user may see only some of them.
+    package init(_ values: ResolvedSettings, maxBatchSize: Int) throws(CommandError) {
+        let pages = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
+        self.init(pages, at: .quorum, maxBatchSize: maxBatchSize)
+    }
+
+    /// - Parameter level: The level of the reads; nil for the cluster's.
+    init(_ pages: KeyPager, at level: GrepvineConsistency?, maxBatchSize: Int) {
+        self.pages = pages
+        self.level = level
         self.maxBatchSize = maxBatchSize
     }
 

@@ -11,8 +11,10 @@ extension Invocation {
         for flag in [Setting.long, .json] {
             try values.refuse([.countKeys, .nullKeys], with: flag)
         }
-        var reader = try EntryReader(
-            values, maxBatchSize: 256, atQuorum: values[.keysConsistency] != .one)
+        let consistency: GrepQuery.Consistency? = values[.keysConsistency]
+        let level: GrepvineConsistency? = consistency.map { $0 == .one ? .one : .quorum }
+        let pages = try KeyPager(values, consistency: consistency)
+        var reader = EntryReader(pages, at: level, maxBatchSize: 256)
         var found = false
         var problems = [String]()
         let isJSON = values[.json]
