@@ -27,6 +27,10 @@ package struct KeyspaceQueryCoordinator {
 
 /// The steps of all kinds of query.
 extension KeyspaceQueryCoordinator {
+    /// The round trips of a step with a read barrier: the step itself, two comparisons, a listing
+    /// and a fetch.
+    private static let barrierRoundTrips = 5
+
     /// Ranks this node first, and then the owners in its zone. A position within a partition is
     /// valid only on the owner that issued the cursor, so that one comes before all others.
     private func ranking(for query: KeyspaceQuery, _ context: NodeContext, _ replica: LocalReplica)
@@ -96,6 +100,11 @@ extension KeyspaceQueryCoordinator {
             let isSent = context.send(message, id.number, to: share.owner, deadline: query.deadline)
             // No other node knows the hot keys of a busy one.
             if isSent, share.partitions.isEmpty { delay *= 4 }
+            if query.needsBarrier(index) {
+                // Half of the query's time remains for another owner.
+                let barrier = (context.peers.distance.roundTrip ?? .zero) * Self.barrierRoundTrips
+                delay = max(delay, min(barrier, context.timeouts.operation / 2))
+            }
             if share.attempts.isFinal { delay = remaining }
         }
         context.schedule(.keyspaceStep(id), after: min(delay, remaining))
@@ -225,8 +234,8 @@ extension KeyspaceQueryCoordinator {
             context.reply(.statistics(result), to: request)
         case _ where !waiting.isEmpty:
             let names = waiting.map { $0.isDeferred ? "a topology" : context.name(of: $0.owner) }
-            let text =
-                "timed out waiting for \(names.joined(separator: ", ")) to count or list keys"
+            let awaited = Set(names).sorted().joined(separator: ", ")
+            let text = "timed out waiting for \(awaited) to count or list keys"
             context.reply(.failure(.notApplied(.timedOut, text)), to: request)
         case .count(let count): context.perform(.keys(KeyspaceQueryResult(count: count), request))
         case .page(let page):

@@ -79,6 +79,22 @@ struct ReadBarrierTests {
         #expect(test.cluster.bytesDelivered - before < 400)
     }
 
+    @Test("a count waits for a barrier as long as its round trips take", arguments: [1, 300])
+    func slowLinks(roundTrip: Int) {
+        fillPartition()
+        let peers = test.cluster.nodes[0].node.context.peers
+        let others = test.cluster.nodes.dropFirst().map(\.node.id)
+        for peer in others + others + others {
+            peers.distance.record(.milliseconds(roundTrip), of: peer, reporting: nil)
+        }
+        peers.distance.update(peers: others, members: 3)
+        #expect(test.cluster.client.send(TestRedisClient.command(["DBSIZE"])).isEmpty)
+        for _ in 0..<6 { test.cluster.advance(.milliseconds(100)) }
+        let (reply, frames) = test.cluster.call([])
+        let hasReplacedOwner = frames[.keys] != nil
+        #expect(reply == ":100\r\n" && hasReplacedOwner == (roundTrip == 1))
+    }
+
     @Test("owners that are never equal at one moment agree without a listing")
     func writesInFlight() {
         fillPartition()
