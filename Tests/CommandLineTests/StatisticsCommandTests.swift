@@ -45,6 +45,6 @@ struct StatisticsCommandTests {
         statistics.reasons = [.unreachable]
         #expect(
             statistics.warning
-                == "incomplete: 3 of 1024 partitions not counted: no replica is reachable")
+                == "incomplete: 3 of 1024 partitions not counted: too few replicas are reachable")
     }
 }

@@ -36,7 +36,7 @@ extension PrefixStatistics {
         let causes = GrepSummary.IncompleteReason.allCases.filter(reasons.contains).map { reason in
             switch reason {
             case .unreachable where missingPartitions == 0: "the requests of a node are missing"
-            case .unreachable: "no replica is reachable"
+            case .unreachable: "too few replicas are reachable"
             case .deadline: "timed out (--timeout)"
             case .stale: "some keys were counted on replicas that may have missed writes"
             case .groups: "too many prefixes, so their totals may be too low"
