@@ -28,7 +28,7 @@ extension ClusterTests {
             try await expectOldValues(cluster)
         }
 
-        /// Waits until a plain grep through n2 finds some old values, which only n3 has.
+        /// Waits until a grep at ONE through n2 finds some old values, which only n3 has.
         private static func expectOldValues(_ cluster: ProcessCluster) async throws {
             try await eventually("a grep searches the stale owner") {
                 let plain = try await grep(cluster, 1)
@@ -57,7 +57,7 @@ extension ClusterTests {
             let named = seen.flatMap { ["--at-least", "\($0.key)=\($0.version)"] }
             let tool = try await Grep.tool(
                 ["grep", "-o", "^[a-z]+ needle", "--server", "\(cluster.plans[index].address)"]
-                    + named)
+                    + ["--consistency", "one"] + named)
             return (tool.code, tool.output.split(separator: "\n"))
         }
 
@@ -96,7 +96,7 @@ extension ClusterTests {
                 try #require(named.code == 0 && named.lines == Self.allNew.map { $0[...] })
                 try Self.expectNew(cluster, 1, atLeast: seen)
                 try await withGrepvineClient(cluster.proxy(1)) { client in
-                    let session = client.strings.with(session: GrepvineSession())
+                    let session = client.strings.with(consistency: .one, session: GrepvineSession())
                     var query = GrepQuery("[a-z]+ needle")
                     query.atLeast = seen
                     let allNew = Self.keys.map { "new needle of \($0)" }
@@ -110,7 +110,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("a grep at QUORUM returns no superseded version, on every front end (G5)")
+        @Test("a default grep returns no superseded version, on every front end (G5)")
         func quorum() async throws {
             let quiet = ["--gossip-probe-interval", "60s"]
             try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
@@ -128,24 +128,20 @@ extension ClusterTests {
                     }
                 }
                 try await Self.healStaleOwner(cluster)
-                let flags = ["--consistency", "quorum", "--server", "\(cluster.plans[1].address)"]
+                let flags = ["--server", "\(cluster.plans[1].address)"]
                 let old = try await Grep.tool(["grep", "old needle"] + flags)
                 try #require(old.code == 1, "\(old.output)")
                 let listed = try await Grep.tool(["keys", "--count"] + flags)
                 try #require(listed.code == 0 && listed.output == "10\n", "\(listed.output)")
-                let reply = try cluster.redis(1).call(
-                    ["GREP", "needle", "FILES", "CONSISTENCY", "QUORUM"])
+                let reply = try cluster.redis(1).call(["GREP", "needle", "FILES"])
                 let found = reply.elements?.first?.elements?.compactMap(\.text)
                 try #require(found == Array(Self.keys.prefix(10)), "\(reply)")
-                let body = try cluster.http(1, "/v1/grep?pattern=needle&consistency=quorum").body
+                let body = try cluster.http(1, "/v1/grep?pattern=needle").body
                 try #require(body.contains("\"documents\":10,") && !body.contains("old"), "\(body)")
                 try await withGrepvineClient(cluster.proxy(1)) { client in
-                    let stream = client.strings.with(consistency: .quorum).grep(
-                        GrepQuery("old needle"))
+                    let stream = client.strings.grep(GrepQuery("old needle"))
                     try #require(try await Self.found(stream) == [])
                 }
-                // n3 was stale throughout.
-                try await Self.expectOldValues(cluster)
             }
         }
 
@@ -153,12 +149,13 @@ extension ClusterTests {
             _ cluster: ProcessCluster, _ index: Int, atLeast seen: [GrepQuery.KeyVersion]
         ) throws {
             let arguments = seen.flatMap { ["ATLEAST", "\($0.key)", "\($0.version)"] }
-            let reply = try cluster.redis(index).call(["GREP", "new needle", "FILES"] + arguments)
+            let reply = try cluster.redis(index).call(
+                ["GREP", "new needle", "FILES", "CONSISTENCY", "ONE"] + arguments)
             let found = reply.elements?.first?.elements?.compactMap(\.text)
             try #require(found == keys, "\(reply)")
             let parameters = seen.map { "&atleast=\($0.key)%3D\($0.version)" }.joined()
             let body = try cluster.http(
-                index, "/v1/grep?pattern=new%20needle&count\(parameters)"
+                index, "/v1/grep?pattern=new%20needle&consistency=one&count\(parameters)"
             ).body
             try #require(body.contains("{\"type\":\"summary\",\"complete\":true,"), "\(body)")
             try #require(body.contains("\"documents\":\(keys.count),"), "\(body)")

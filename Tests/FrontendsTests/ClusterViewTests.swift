@@ -263,6 +263,7 @@ struct ClusterViewTests {
         let keys = (0..<300).map { "key:\($0)" }
         let cluster = ClusterModeFixture(keys: keys)
         let mine = keys.filter { Slot(of: GrepvineKey($0)).partition.number / 64 % 3 == 0 }
+        #expect(cluster.client.call("CONSISTENCY", "ONE") == "+OK\r\n")
         #expect(try cluster.client.value("DBSIZE") == .integer(Int64(mine.count)))
         var found: Set<String> = []
         var cursor = "0"

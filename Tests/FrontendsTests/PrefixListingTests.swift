@@ -225,6 +225,8 @@ struct PrefixListingTests {
         var keys = [String]()
         for number in 0..<200 where number == 0 || cursor != "0" {
             if number == 3, kind == 0 {
+                // One of two owners is no quorum.
+                #expect(cluster.call([["CONSISTENCY", "ONE"]]).reply == "+OK\r\n")
                 cluster.isolated = [1]
                 cluster.nodes[0].node.handle(
                     .linkDown(cluster.nodes[1].node.id), at: cluster.nodes[0].now)

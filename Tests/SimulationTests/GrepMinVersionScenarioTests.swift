@@ -22,11 +22,12 @@ struct GrepMinVersionScenarioTests {
         return scenario
     }
 
-    /// Starts a grep on each of the machines at once and returns the results.
+    /// Starts a grep at ONE on each of the machines at once and returns the results.
     private static func grep(
         _ scenario: KeyScenario, _ machines: [Int], usesMinVersion: Bool = true
     ) throws -> [ClientCall.Grep] {
         var query = GrepQuery("needle")
+        query.consistency = .one
         let newest = try #require(scenario.version(scenario.owners[1]))
         if usesMinVersion { query.atLeast = [.init("k", newest)] }
         let first = scenario.simulator.calls.count
@@ -113,6 +114,7 @@ struct GrepMinVersionScenarioTests {
         let scenario = try Self.scenario()
         scenario.advance(10_000)
         var query = GrepQuery("needle")
+        query.consistency = .one
         query.atLeast = [.init("k", try #require(scenario.version(scenario.owners[1])))]
         query.keyPrefix = Array("k".utf8)
         let owner = scenario.owners[0]

@@ -30,7 +30,7 @@ struct StarvationScenarioTests {
         #expect(counts.allSatisfy { $0 == 0 } == hasGracePeriod, "\(counts)")
     }
 
-    @Test("a grep at ONE is complete (G2)")
+    @Test("a grep is complete (G2)")
     func grep() throws {
         let scenario = try KeyScenario(.scripted(nodes: 4))
         scenario.simulator.areFaultsEnabled = false

@@ -62,7 +62,8 @@ struct FlushDatabaseTests {
         #expect(cluster.client.call("FLUSHDB") == "")
         cluster.store("@db1/a", on: [1, 2])
         #expect(cluster.call([]).reply == "+OK\r\n")
-        #expect(Self.liveKeys(cluster) == [0, 1, 1])
+        #expect(cluster.complete("EXISTS a") == ":0\r\n")
+        #expect(Self.liveKeys(cluster)[1...] == [1, 1])
     }
 
     @Test("in a cache, FLUSHDB runs as FLUSHALL if no other database has keys", arguments: [0, 1])
@@ -81,7 +82,8 @@ struct FlushDatabaseTests {
         cluster.store("a", on: [0, 1, 2])
         cluster.store("@db1/a", on: holders)
         #expect(cluster.complete("FLUSHDB") == "+OK\r\n")
-        #expect(Self.liveKeys(cluster) == (0..<3).map { holders.contains($0) ? 1 : 0 })
+        #expect(cluster.complete("EXISTS a") == ":0\r\n")
+        #expect(holders.allSatisfy { Self.liveKeys(cluster)[$0] == 1 })
         #expect(cluster.call([["INCR", "n"]]).reply == ":1\r\n", "promises have resumed")
     }
 

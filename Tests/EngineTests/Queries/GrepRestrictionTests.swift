@@ -88,7 +88,9 @@ struct GrepRestrictionTests {
     func failover() throws {
         let cluster = Self.cluster(Self.own + Self.others)
         cluster.isolated = [1]
-        let (hits, _) = try Self.run(GrepQuery("v").restricted(to: Self.scope), on: cluster)
+        var query = GrepQuery("v").restricted(to: Self.scope)
+        query.consistency = .one
+        let (hits, _) = try Self.run(query, on: cluster)
         #expect(hits.map(\.key) == Self.own)
     }
 

@@ -57,8 +57,10 @@ struct PrefixStatisticsTests {
     }
 
     /// Returns a cluster in which the first node owns nothing, and the others own everything.
-    private static func cluster(keys: Int) throws -> ThreeNodeCluster {
-        let cluster = ThreeNodeCluster(owners: 2)
+    private static func cluster(keys: Int, at level: GrepvineConsistency = .quorum) throws
+        -> ThreeNodeCluster
+    {
+        let cluster = ThreeNodeCluster(owners: 2) { $0.readConsistency = level }
         var draft = TopologyDraft(try #require(cluster.nodes[0].topology))
         draft.settings.version = 1
         cluster.install(draft.build())
@@ -124,7 +126,7 @@ struct PrefixStatisticsTests {
 
     @Test("no key is counted twice, at whichever step its owner fails", .long)
     func failover() throws {
-        let cluster = try Self.cluster(keys: 24_000)
+        let cluster = try Self.cluster(keys: 24_000, at: .one)
         let test = cluster.nodes[0]
         let owner = cluster.nodes[1]
         for replies in 0..<4 {
@@ -165,16 +167,19 @@ struct PrefixStatisticsTests {
         #expect(test.now.instant - start < .seconds(1))
     }
 
-    @Test("a count on replicas that may have missed writes is not complete")
-    func stale() throws {
-        let cluster = try Self.cluster(keys: 10)
+    @Test(
+        "a count on replicas that may have missed writes is incomplete only at ONE",
+        arguments: [GrepvineConsistency.one, .quorum])
+    func stale(level: GrepvineConsistency) throws {
+        let cluster = try Self.cluster(keys: 10, at: level)
         for test in cluster.nodes.dropFirst() {
             test.node.replica.partitions.missed.markBehind(
                 Partition(number: 3), before: test.now.instant)
         }
         Self.begin("a", on: cluster.nodes[0])
         let statistics = try Self.result(of: cluster.nodes[0]) { _ = cluster.exchange() }
-        #expect(statistics.reasons == [.stale] && statistics.total.keys == 10)
+        #expect(
+            statistics.reasons == (level == .one ? [.stale] : []) && statistics.total.keys == 10)
     }
 
     @Test("a peer counts only the keys in the user's scope")

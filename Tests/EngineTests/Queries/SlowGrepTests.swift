@@ -83,7 +83,7 @@ struct SlowGrepTests {
         #expect(cluster.exchange()[.grepNext] == (isReaderWaiting ? 1 : nil))
     }
 
-    @Test("a grep at ONE is complete and current although every owner keeps stalling")
+    @Test("a grep is complete and current although every owner keeps stalling")
     func allOwnersBehind() {
         let test = QuorumGrepCluster { $0.repair.gracePeriod = .seconds(3600) }
         for (index, key) in (["a", "b", "c"] as [GrepvineKey]).enumerated() {
@@ -99,20 +99,11 @@ struct SlowGrepTests {
                 }
             }
         }
-        let first = test.grep {
-            $0.consistency = .one
-            $0.limit = 2
-        }
+        let first = test.grep { $0.limit = 2 }
         #expect(first.isComplete && first.keys == ["a", "b"])
-        let rest = test.grep {
-            $0.consistency = .one
-            $0.cursor = first.summary?.cursor
-        }
+        let rest = test.grep { $0.cursor = first.summary?.cursor }
         #expect(rest.isComplete && rest.keys == ["c", "current"])
-        let total = test.grep {
-            $0.consistency = .one
-            $0.grouping = .total
-        }
+        let total = test.grep { $0.grouping = .total }
         #expect(total.isComplete && total.summary?.counts.map(\.count) == [4])
         #expect(test.cluster.nodes.allSatisfy { !$0.hasOpenGreps })
     }

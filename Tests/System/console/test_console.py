@@ -137,7 +137,7 @@ def test_the_root_lists_keys_by_folders(nodes, console):
     call(nodes[0].resp, "HSET", "app:cart", "item", "1")
     call(nodes[0].resp, "EXPIRE", "app:cart", 7300)
     store(nodes[1], {"app:user:1": "a", "app:user:2": "b"})
-    page.goto(f"{nodes[0].url}/ui/?prefix=app:&quorum=true")
+    page.goto(f"{nodes[0].url}/ui/?prefix=app:")
     rows = [re.compile(r"app:user:\D+2\d+ Bnever"), re.compile(r"app:carthash\d+ Bin 2 h")]
     shows(page, ".listing tbody tr", rows, "keys fold at colons, with type, size and lifetime")
     page.fill("#pattern", "cart")
@@ -212,7 +212,7 @@ def test_every_kind_of_document_opens_at_its_match(nodes, console):
         page.get_by_role("button", name="Download").click()
     assert pathlib.Path(download.value.path()).read_bytes() == binary, "a download is exact"
     store(nodes[0], {"packed": "eJxLVMhLTU3JSdVRSMxTSC0qyi8CMlIUEhVKMnNT80tLALQ9C08="})
-    page.goto(f"{nodes[0].url}/ui/?key=packed&q=needle&quorum=true")
+    page.goto(f"{nodes[0].url}/ui/?key=packed&q=needle")
     shows(page, ".document mark", ["needle"], "a compressed value is decoded")
     shows(page, ".facts", "base64, zlib", "its encodings are named")
     open_match("latin")
@@ -239,7 +239,7 @@ def test_a_pickled_django_user_is_shown_as_a_tree(nodes, console):
     user = bytes.fromhex(re.search(r"^pickle Django\t(\w+)", samples, re.M)[1])
     store(nodes[0], {"django:user": user})
     page = console(nodes[0])
-    page.goto(f"{nodes[0].url}/ui/?key=django:user&q=ada@&quorum=true")
+    page.goto(f"{nodes[0].url}/ui/?key=django:user&q=ada@")
     shows(page, "code.json", '"email": "ada@example.org"', "the members are indented")
     shows(page, "code.json mark", ["ada@"], "the match is marked")
     shows(page, ".facts", "pickle", "the serializer is named")
@@ -251,7 +251,7 @@ def test_a_pickled_django_user_is_shown_as_a_tree(nodes, console):
 def test_a_hash_is_shown_as_an_object(nodes, console):
     call(nodes[0].resp, "HSET", "profile", "city", "Köln", "basket", 'a:1:{s:3:"sku";s:3:"oat";}')
     page = console(nodes[0])
-    page.goto(f"{nodes[0].url}/ui/?key=profile&q=oat&quorum=true")
+    page.goto(f"{nodes[0].url}/ui/?key=profile&q=oat")
     shows(page, "code.json", '"sku": "oat"', "a serialized field is part of the tree")
     shows(page, "code.json mark", ["oat"], "the match is marked")
 
@@ -362,7 +362,7 @@ def test_the_cluster_page_shows_rates_jobs_a_join_and_failures(new_cluster, cons
 
     nodes[2].kill()
     shows(page, ".legend .minority dd", re.compile("[1-9]"), "a second death costs quorums")
-    page.goto(f"{nodes[0].url}/ui/?q=absent&quorum=true")
+    page.goto(f"{nodes[0].url}/ui/?q=absent")
     shows(page, "#summary", "Incomplete", "a search at QUORUM is then incomplete")
     shows(page, ".results > *", [re.compile("Matches may be missing")], "and not called empty")
     key = next(key for key in map(str, range(1024))
