@@ -232,7 +232,7 @@ struct PrefixListingTests {
                     .linkDown(cluster.nodes[1].node.id), at: cluster.nodes[0].now)
             } else if number == 3 {
                 cluster.install(cluster.topology(ownedBy: [1, 2]))
-                fixture.store(Self.names(with: "t7:"))
+                fixture.store(Self.names)
             }
             let reply = fixture.call("SCAN \(cursor) MATCH t7:* COUNT 100")
             cursor = try #require(reply.first)
