@@ -13,6 +13,7 @@ import json
 import pathlib
 import shutil
 import socket
+import subprocess
 import tarfile
 import tempfile
 import textwrap
@@ -92,6 +93,15 @@ def record_cursors(node):
         "session": node.request("PUT", "/v1/keys/session", "value")[1]["Grepvine-Session"]}
 
 
+def record_lease(node):
+    """Leaves the lease of a killed holder, and returns its listing."""
+    command = [*node.cli("lock", "nightly", "--lease", "2h"), "--", "sleep", "60"]
+    with subprocess.Popen(map(str, command)) as holder:
+        wait_until("the lock is held", lambda: node.require("leases", "--json"))
+        holder.kill()
+    return records(node.require("leases", "--json"))
+
+
 def record_conversation(node, command):
     with capturing(node.rpc) as traffic:
         code, output = node.run(*command.split(), input='{"id":1}\n', errors="replace")
@@ -109,6 +119,7 @@ def record_single_node():
         start(cluster, [node])
         facts = {"reads": dataset.fill(node), "token": configure(node), **record_cursors(node)}
         facts["jobs"] = records(node.require("jobs", "--json"))
+        facts["leases"] = record_lease(node)
         node.require("backup", "create", "backup")
         node.require("export", "export.ndjson")
         node.kill()

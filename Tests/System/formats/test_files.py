@@ -100,6 +100,13 @@ def test_jobs_are_listed_until_they_expire(release, resume):
         assert job[field] == recorded[field]
 
 
+@pytest.mark.debian("datefudge")
+def test_leases_are_held_until_they_expire(release, resume):
+    with wall_clock(release.time + 3600):
+        [node] = resume("stopped")
+        assert records(node.require("leases", "--json")) == getattr(release, "leases", [])
+
+
 @pytest.mark.every_build
 def test_a_backup_is_restored(release, new_cluster):
     require(BINARY, "backup", "verify", release.path / "backup")
