@@ -26,6 +26,50 @@ struct MultiKeyCommandTests {
         }
     }
 
+    /// Returns the moves of a block on the strings `a` and `b`, the set `s` and absent keys.
+    private static func moves(of commands: String) -> [String] {
+        var values: [GrepvineKey: StoredValue?] = [
+            "a": StoredValue(Array("1".utf8)), "b": StoredValue(Array("1".utf8)),
+            "s": StoredValue(Array("1\n".utf8), .set),
+        ]
+        for name in ["c", "d"] + (100..<400).map({ "k\($0)" }) {
+            values[GrepvineKey(Array(name.utf8))] = .some(nil)
+        }
+        var transaction = TransactionContext(
+            TransactionInputs(values), AtomicCommand.Context(now: now, maxValueSize: 10_000))
+        _ = transaction.inferringMoves { block in
+            for command in commands.split(separator: ";") {
+                _ = block.perform(
+                    ArgumentVector(command.split(separator: " ").map { Array($0.utf8) }))
+            }
+            return .ok
+        }
+        #expect(transaction.missingInput == nil)
+        return transaction.moves.map {
+            String(decoding: $0.source.bytes + $0.destination.bytes, as: UTF8.self)
+        }
+    }
+
+    @Test(
+        "a key that a block deletes has moved to the keys that it fills with such a value",
+        arguments: [
+            ("SET c 1;DEL a", "ac"), ("GETDEL a;SET d 1;SADD c 1", "ad"), ("COPY a c", "ac"),
+            ("SUNIONSTORE c s;DEL s;SET d 1", "sc"), ("RENAME a c;RENAME b d", "ac bd"),
+            ("RENAME a c;SET d 1;DEL c", "ac cd"), ("DEL a b;MSET c 1 d 1", "ac ad bc bd"),
+            ("DEL a;SET a 1;SET c 1", ""), ("DEL c;SET d 1", ""), ("DEL a;SET c 2", ""),
+            ("SADD c 1;DEL c;SADD s 2", ""),
+        ])
+    func inferredMoves(_ commands: String, _ expected: String) {
+        #expect(Self.moves(of: commands).joined(separator: " ") == expected)
+    }
+
+    @Test("the moves of a block with many keys are linear in their number")
+    func manyInferredMoves() {
+        let writes = (100..<400).map { "SET k\($0) 1" }.joined(separator: ";")
+        let expected = (101..<400).map { "k100k\($0)" } + ["ak100", "bk100"]
+        #expect(Self.moves(of: writes + ";DEL a b") == expected)
+    }
+
     @Test(
         "each command may process a limited number of elements, counting repeated keys",
         arguments: [

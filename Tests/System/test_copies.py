@@ -48,6 +48,25 @@ def test_an_export_has_what_moves_behind_it_and_is_imported(new_cluster, spawn, 
         assert sorted(redis.call("SMEMBERS", "copy/k/a-set")) == expected
 
 
+def test_an_export_has_the_keys_that_blocks_and_scripts_rename(new_cluster, spawn):
+    node = new_cluster().start(3)[0]
+    script = "redis.call('SET', KEYS[2], redis.call('GETDEL', KEYS[1]))"
+    with Connection(node.resp) as redis:
+        fill(redis)
+        export = spawn("export", *node.cli("export"), stdout=subprocess.PIPE)
+        first = export.process.stdout.readline()
+        for number, item in enumerate(ITEMS):
+            old, new = f"k/todo{item}", f"k/done{item}"
+            redis.pipeline([
+                [("COPY", old, new), ("DEL", old)],
+                [("MULTI",), ("SET", new, item), ("DEL", old), ("EXEC",)],
+                [("EVAL", script, 2, old, new)],
+            ][number % 3])
+        lines = (first + export.process.stdout.read()).splitlines()
+        assert export.wait() == 0
+        assert {json.loads(line)["$key"] for line in lines} >= {f"k/done{item}" for item in ITEMS}
+
+
 def test_a_backup_ends_beside_moves_that_never_do(new_cluster):
     node = new_cluster().start(3)[0]
     numbers = itertools.count()

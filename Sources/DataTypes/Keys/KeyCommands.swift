@@ -66,7 +66,6 @@ extension TransactionContext {
                 return .flag(false)
             }
             try transaction.set(source, to: nil)
-            transaction.noteMove(from: source, to: target)
             return .flag(true)
         },
     ]
@@ -98,6 +97,8 @@ extension TransactionContext {
         let isFree = try transaction.stored(target) == nil
         guard value != nil, isFree || isReplacing else { return false }
         try transaction.set(target, to: value, isCopy: true)
+        // A later command may delete the source.
+        transaction.noteMove(from: source, to: target)
         return true
     }
 

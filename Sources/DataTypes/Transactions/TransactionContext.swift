@@ -99,6 +99,8 @@ package struct TransactionContext: Sendable {
     private var touchesKeys = true
     /// The entries as they were before their first change since each open savepoint.
     private var undoLog: [(position: Int, entry: Entry)] = []
+    /// The keys that the running block or script has deleted or filled; nil outside of one.
+    private var renames: RenameDetector?
     /// The number of the innermost savepoint, or 0, and the highest number so far.
     private var savepoints = (current: 0, last: 0)
 
@@ -181,6 +183,18 @@ package struct TransactionContext: Sendable {
     mutating func noteMove(from source: [UInt8], to destination: [UInt8]) {
         let move = Move(source: GrepvineKey(source), destination: GrepvineKey(destination))
         if source != destination, move != moves.last { moves.append(move) }
+    }
+
+    /// Runs a block or script, and notes the keys that it may have renamed with other commands.
+    package mutating func inferringMoves(_ run: (inout TransactionContext) -> CommandReply)
+        -> CommandReply
+    {
+        renames = RenameDetector()
+        let reply = run(&self)
+        for (source, destination) in renames.take()?.moves(among: entries) ?? [] {
+            noteMove(from: entries[source].key.bytes, to: entries[destination].key.bytes)
+        }
+        return reply
     }
 
     // MARK: Savepoints
@@ -271,6 +285,11 @@ package struct TransactionContext: Sendable {
         let existed = hasValue(at: position)
         let isEdit = command.collection != nil && existed
         let size = isEdit ? 0 : size(at: position)
+        if command.traits.contains(.deletesKey), let old = entries[position].value {
+            renames?.noteDeletion(of: old, at: position)
+        } else if !isEdit {
+            renames?.noteFill(at: position)
+        }
         let reply = try command.apply(arguments, to: &entries[position].value, context)
         if case .error = reply { return reply }
         entries[position].effects.insert(.updated)
@@ -432,6 +451,7 @@ package struct TransactionContext: Sendable {
         entries[position].value = value
         // A stamp is valid only under the key for which the value was computed.
         entries[position].value?.stamp = 0
+        renames?.noteFill(at: position)
         if let multiKeyCommand {
             context.events?.add(multiKeyCommand, of: key, from: old, to: value)
         }
@@ -454,6 +474,7 @@ package struct TransactionContext: Sendable {
         guard let old = entries[position].value.take() else { return false }
         entries[position].effects.insert(.updated)
         context.events?.add(["del"], of: key)
+        renames?.noteDeletion(of: old, at: position)
         noteToggle(of: GrepvineKey(key))
         meter.growth -= old.sizeBound
         return true

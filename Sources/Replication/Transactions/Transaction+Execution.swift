@@ -98,6 +98,15 @@ extension Transaction {
     /// Executes the transaction and returns its reply. A command that fails leaves no changes and
     /// does not roll back the other commands.
     func run(in working: inout TransactionContext, engine: (any ScriptEngine)?) -> CommandReply {
+        if case .command(let command) = body, command.scriptInputs == nil {
+            return runBody(in: &working, engine)
+        }
+        return working.inferringMoves { runBody(in: &$0, engine) }
+    }
+
+    private func runBody(in working: inout TransactionContext, _ engine: (any ScriptEngine)?)
+        -> CommandReply
+    {
         switch body {
         case .command(let command):
             let reply = perform(command, in: &working, engine)
