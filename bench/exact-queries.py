@@ -11,9 +11,11 @@ import contextlib
 import functools
 import itertools
 import json
+import math
 import statistics
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 from support import comparison
 
@@ -62,7 +64,7 @@ class Subject:
         # A cache builds its indexes only after a series of searches.
         for _ in range(12):
             self.query(QUERIES["one hit"])
-        self.written, self.since = 0, 0.0
+        self.written, self.since, self.is_writing = 0, 0.0, False
 
     def write(self, count: int) -> None:
         commands = [set_command(number) for number in itertools.islice(self.numbers, count)]
@@ -75,9 +77,11 @@ class Subject:
             raise Failure(f"grep {' '.join(arguments)} exited with {code}: {output[-500:]}")
 
     def keep_rate(self, rate: int) -> None:
-        due = min(rate, int((time.monotonic() - self.since) * rate) - self.written)
-        self.write(due)
-        self.written += due
+        """Catches up in batches of one size, because a larger one costs less for each write."""
+        batch = round(rate * WRITE_INTERVAL)
+        for _ in range((int((time.monotonic() - self.since) * rate) - self.written) // batch):
+            self.write(batch)
+            self.written += batch
 
     @contextlib.contextmanager
     def writing(self, rate: int) -> Iterator[None]:
@@ -88,20 +92,34 @@ class Subject:
     def repeat(self, arguments: list[str], seconds: float) -> int:
         count, end = 0, time.monotonic() + seconds
         while count == 0 or time.monotonic() < end:
+            started = time.monotonic()
             self.query(arguments)
             count += 1
+            if self.is_writing:
+                # The nodes share a core, and must have time for the writes.
+                time.sleep(time.monotonic() - started)
         return count
+
+    def timed(self, function: Callable[..., object], *arguments: object) -> tuple[Any, int]:
+        """Returns the timing of a call, and the number of writes meanwhile."""
+        before = self.written
+        return comparison.timed(self.cluster, function, *arguments), self.written - before
 
     def costs(self, seconds: float, rate: int) -> list[float]:
         """Returns the CPU time of each query, less what the nodes use meanwhile without queries."""
+        self.is_writing = rate > 0
         with self.writing(rate) if rate else contextlib.nullcontext():
-            before = comparison.timed(self.cluster, time.sleep, seconds)
-            timings = [
-                comparison.timed(self.cluster, self.repeat, arguments, seconds)
-                for arguments in QUERIES.values()]
-            after = comparison.timed(self.cluster, time.sleep, seconds)
-        share = (before.cpu + after.cpu) / (before.seconds + after.seconds)
-        return [(timing.cpu - share * timing.seconds) / timing.result for timing in timings]
+            pauses = [self.timed(time.sleep, seconds / 2)]
+            timings = []
+            for arguments in QUERIES.values():
+                timings.append(self.timed(self.repeat, arguments, seconds))
+                pauses.append(self.timed(time.sleep, seconds / 2))
+
+        def work(timing: Any, writes: int) -> float:
+            return writes if rate else float(timing.seconds)
+
+        share = statistics.median(pause[0].cpu / max(work(*pause), 1e-9) for pause in pauses)
+        return [(each[0].cpu - share * work(*each)) / each[0].result for each in timings]
 
     def lose_node(self) -> None:
         node = self.cluster.members[2]
@@ -136,7 +154,9 @@ def measure(options: argparse.Namespace, stack: contextlib.ExitStack,
                         statistics.median(sample[index] for sample in samples[name])
                         for name in subjects)
                     rows.append([query, f"{one * 1000:.2f}", f"{default * 1000:.2f}"])
-                    goals.at_most(f"{kind}, {situation}: {query}", default / one, limit)
+                    # A cost below zero is noise, and meets no goal.
+                    ratio = default / one if min(default, one) > 0 else math.inf
+                    goals.at_most(f"{kind}, {situation}: {query}", ratio, limit)
                 comparison.print_table(
                     f"CPU time of one query in ms: {kind}, {situation}", ["", *subjects], rows)
 
