@@ -161,8 +161,9 @@ struct GrepMinimumVersionTests {
         }
         #expect(result.summary.isComplete && result.keys == ["a", "k", "z"])
         #expect((.milliseconds(1000)..<(.milliseconds(1100))).contains(result.time))
-        // One search covers all partitions; the retries cover only the stale one.
-        #expect(searches == 2 && test.metrics.grep.searches == 3)
+        // One search covers all partitions; the retries, of which the first is immediate, cover
+        // only the stale one.
+        #expect(searches == 3 && test.metrics.grep.searches == 4)
         #expect(!test.hasOpenGreps)
     }
 
@@ -179,7 +180,7 @@ struct GrepMinimumVersionTests {
         #expect(result.keys == ["a", "z"])
         #expect((.milliseconds(1000)..<(.milliseconds(1100))).contains(result.time))
         // Skipped partitions are not scanned. The last attempt allows stale data.
-        #expect(test.metrics.grep.searches == 4 && test.metrics.grep.searchedBytes < 15_000)
+        #expect(test.metrics.grep.searches == 5 && test.metrics.grep.searchedBytes < 15_000)
         #expect(test.metrics.grep.incomplete == [0, 0, 0, 0, 1, 0, 0])
         #expect(!test.hasOpenGreps)
     }
@@ -195,7 +196,7 @@ struct GrepMinimumVersionTests {
         #expect(result.time < .milliseconds(340))
         #expect(!test.hasOpenGreps)
         test.advance(.seconds(2))
-        #expect(test.metrics.grep.searches == 1)
+        #expect(test.metrics.grep.searches == 2)
     }
 
     @Test("a required key that no owner holds is treated as deleted, as in a read")
