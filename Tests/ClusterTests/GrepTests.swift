@@ -61,7 +61,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("with three replicas, the last surviving node returns a complete result")
+        @Test("with three replicas, the last surviving node is complete only at ONE")
         func oneLeft() async throws {
             try await ProcessCluster.run { cluster in
                 for key in 0..<30 {
@@ -73,14 +73,14 @@ extension ClusterTests {
                 try #require(try all.call("MSET", "doc30", "needle", "doc31", "needle") == .ok)
                 cluster.kill9(1)
                 cluster.kill9(2)
+                let grep = ["grep", "-l", "needle", "--server", "\(cluster.plans[0].address)"]
                 try await eventually(
                     "the surviving node returns a complete result"
                 ) {
-                    let run = try await Self.tool([
-                        "grep", "-l", "needle", "--server", "\(cluster.plans[0].address)",
-                    ])
+                    let run = try await Self.tool(grep + ["--consistency", "one"])
                     return run.code == 0 && run.output.split(separator: "\n").count == 32
                 }
+                #expect(try await Self.tool(grep).code == 3)
             }
         }
 
