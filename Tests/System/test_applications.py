@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import ROOT, Connection, ReplyError, call, encode, installing, require
+from harness import ROOT, Connection, ReplyError, call, encode, installing, require, wait_until
 
 
 @pytest.mark.slow
@@ -33,13 +33,15 @@ def test_other_keys_are_served_until_an_endless_script_is_stopped(new_cluster, n
     assert call(node.resp, "GET", "locked") is None
 
 
-def test_a_run_ends_whenever_its_connection_is_reset(new_cluster):
+def test_a_run_completes_whenever_its_connection_is_reset(new_cluster):
     [node] = new_cluster().start(1, "--script-time-limit", "60s")
+    script = "for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])"
     for milliseconds in range(40):
         with Connection(node.resp) as connection:
-            connection.socket.sendall(encode("EVAL", "while true do end", 2, "a", "b"))
+            connection.socket.sendall(encode("EVAL", script, 2, "a", "b"))
             # The delay varies the stage of the run at which the reset arrives.
             time.sleep(milliseconds / 1000)
             no_linger = struct.pack("ii", 1, 0)
             connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, no_linger)
+    wait_until("every script has run once", lambda: call(node.resp, "GET", "a") == b"40")
     assert call(node.resp, "EVAL", "for i = 1, 3e7 do end return 1", 2, "a", "b") == 1

@@ -32,6 +32,14 @@ def node(tmp_path_factory):
         yield cluster.start(1)[0]
 
 
+@pytest.fixture(autouse=True)
+def interruptible():
+    """A shell starts a background command with SIGINT ignored, which the jobs would inherit."""
+    former = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, former)
+
+
 @pytest.fixture
 def name(request):
     return request.node.name
