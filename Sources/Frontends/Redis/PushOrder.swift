@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// wakes finds their effects (docs/design/front-ends.md#pipelines).
 ///
 /// A push waits neither for other pushes nor for the commands on its own key that directly precede
-/// it, which the node runs in order. Only writes of one key need to be added: any other request
+/// it, which the node runs in order. Only commands on one key need to be added: any other request
 /// shows as a gap in the numbers.
 struct PushOrder {
     /// The number after that of the last request that was added.

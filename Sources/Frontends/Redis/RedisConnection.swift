@@ -793,6 +793,12 @@ extension RedisConnection {
                 let length = node.replica.valueLength(of: key, Partition(of: key))
                 node.context.slice.charge(bytes: length)
             }
+            if case .get = pendingCommand.requestKind,
+                case .readCommand(let read, let key) = pendingCommand.format,
+                let definition = read.definition
+            {
+                pushOrder.add(id.number, definition, on: node.replica.store.hash(of: key))
+            }
             if pendingCommand.isRead, !state.cachesReply, state.watched == nil,
                 beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: node)
             {
