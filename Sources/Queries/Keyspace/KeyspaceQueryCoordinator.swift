@@ -456,7 +456,7 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Returns the partitions of a page for which read barriers are needed. Without a filter, the
-    /// page ends after about twice as many as should fill it.
+    /// page ends after a few more than should fill it.
     private func likelyPartitions(of page: KeyPage, _ context: NodeContext, _ replica: LocalReplica)
         -> [Partition]
     {
@@ -464,7 +464,7 @@ extension KeyspaceQueryCoordinator {
         let keys = replica.store.liveKeys
         var count = Partition.count
         if scan.prefixes == nil, scan.kind == nil, keys > 0 {
-            count = 2 * scan.limit * replica.quorumPartitions(context).count / keys + 8
+            count = scan.limit * replica.quorumPartitions(context).count / keys + 8
         }
         var likely: [Partition] = []
         for partition in page.partitions
