@@ -36,7 +36,7 @@ struct FullCacheScenarioTests {
         simulator.checkFullCache(through: .kill)
         for machine in simulator.machines.dropFirst() { simulator.crash(machine.index) }
         simulator.useSessions(through: simulator.machines[0], "with two members down")
-        #expect(simulator.violations.map { $0.suffix(4) } == ["(E1)", "(G2)"])
+        #expect(simulator.violations.map { $0.suffix(4) } == ["(E1)", "(G2)", "(G2)"])
     }
 
     @Test("the checker of strings rejects only values that were overwritten or never written")

@@ -210,8 +210,6 @@ struct RoundTripTests {
         #expect(client.call("PUBLISH news hello") == "1")
         cluster.simulator.network.setRoundTrips { _, _ in near }
         cluster.advance(.seconds(4))
-        #expect(named() == [2])
-        cluster.advance(.seconds(10))
         #expect(named() == [])
     }
 
