@@ -16,7 +16,7 @@ package final class KeyEventLog: @unchecked Sendable {
 
     package init(onlyRemovals: Bool) { self.onlyRemovals = onlyRemovals }
 
-    package static func isRemoval(_ name: String) -> Bool { name == "del" || name == "expired" }
+    package static func isRemoval(_ name: String) -> Bool { ["del", "expired"].contains(name) }
 
     package var count: Int { events.count }
 
@@ -56,7 +56,7 @@ package final class KeyEventLog: @unchecked Sendable {
     }
 }
 
-/// Commands on one key. An event has the name of its command, unless `names` says otherwise.
+/// Commands on one key.
 extension KeyEventLog {
     /// The state of a key before a command.
     struct Before {
@@ -67,20 +67,14 @@ extension KeyEventLog {
         fileprivate let streamLength: Int
     }
 
-    private static let comparingCommands: Set<String> = [
-        "set", "getex", "setbit", "setrange", "bitfield", "hgetex", "zadd", "zincrby", "geoadd",
-    ]
-
     func before(_ command: CommandDefinition, _ value: StoredValue?) -> Before {
         guard let value else { return Before(exists: false, value: nil, streamLength: 0) }
+        let rule = command.eventRule
         let compares =
-            Self.comparingCommands.contains(command.name)
-            && !(onlyRemovals && command.collection != nil)
-            || command.group == "json"
-        return Before(
-            exists: true, value: compares ? value : nil,
-            streamLength: command.name == "xadd" && !onlyRemovals
-                ? ValueSize(of: value).elements : 0)
+            rule.compares && !(onlyRemovals && command.collection != nil) || command.group == "json"
+        var streamLength = 0
+        if case .addEntry = rule, !onlyRemovals { streamLength = ValueSize(of: value).elements }
+        return Before(exists: true, value: compares ? value : nil, streamLength: streamLength)
     }
 
     /// Adds the events of a write command that has succeeded.
@@ -106,54 +100,38 @@ extension KeyEventLog {
         func has(_ option: String, from first: Int) -> Bool {
             (first..<max(first, arguments.count)).contains { (try? arguments.option($0)) == option }
         }
-        switch command.name {
-        case "set":
+        switch command.eventRule {
+        case .always(let names): return names
+        case .ifEffective(let name): return event(name, if: didWork)
+        case .ifChanged(let name): return event(name, if: hasChanged)
+        case .set:
             let isConditional = ["NX", "XX", "IFEQ"].contains { has($0, from: 2) }
             guard reply == .ok || !isConditional || hasChanged else { return [] }
             guard let value else { return ["expired"] }
             let hasExpiry = value.expiry != nil && !has("KEEPTTL", from: 2)
             return Self.names(ofSetting: .bytes, hasExpiry: hasExpiry)
-        case "setex", "psetex": return ["set", "expire"]
-        case "getset": return ["set"]
-        case "setnx": return event("set", if: didWork)
-        case "getdel", "delifeq", "del", "unlink": return event("del", if: !exists)
-        case "incr", "decr", "incrby", "decrby": return ["incrby"]
-        case "append", "hset", "hincrby": return [command.name]
-        case "setrange": return event("setrange", if: hasChanged)
-        case "setbit", "bitfield": return event("setbit", if: hasChanged)
-        case "expire", "pexpire", "expireat", "pexpireat":
-            return event(exists ? "expire" : "expired", if: didWork)
-        case "getex" where has("PERSIST", from: 1): return event("persist", if: hasChanged)
-        case "getex": return event(exists ? "expire" : "expired", if: arguments.count > 1)
-        case "restore", "restore-asking": return [exists ? "restore" : "del"]
-        case "lpushx": return ["lpush"]
-        case "rpushx": return ["rpush"]
-        case "hmset", "hsetnx": return event("hset", if: didWork)
-        case "hgetdel": return event("hdel", if: didWork)
-        case "hexpire", "hpexpire", "hexpireat", "hpexpireat":
+        case .delete: return event("del", if: !exists)
+        case .expire: return event(exists ? "expire" : "expired", if: didWork)
+        case .getWithExpiry:
+            if has("PERSIST", from: 1) { return event("persist", if: hasChanged) }
+            return event(exists ? "expire" : "expired", if: arguments.count > 1)
+        case .restore: return [exists ? "restore" : "del"]
+        case .expireFields:
             return event(reply.elements.contains(.integer(2)) ? "hexpired" : "hexpire", if: didWork)
-        case "hsetex": return didWork ? ["hset"] + fieldEvents(arguments, context) : []
-        case "hgetex":
+        case .setFields: return didWork ? ["hset"] + fieldEvents(arguments, context) : []
+        case .getFields:
             let names = didWork ? fieldEvents(arguments, context) : []
             return names == ["hpersist"] && !hasChanged ? [] : names
-        case "zadd", "zincrby", "geoadd":
-            let increments = if case .double = reply { true } else { command.name == "zincrby" }
+        case .addScore(let alwaysIncrements):
+            let increments = if case .double = reply { true } else { alwaysIncrements }
             return event(increments ? "zincr" : "zadd", if: hasChanged)
-        case "xadd":
+        case .addEntry:
             let length = value.map { ValueSize(of: $0).elements } ?? 0
             return didWork ? ["xadd"] + event("xtrim", if: length <= before.streamLength) : []
-        case "xack", "xclaim", "xautoclaim": return []
-        case AtomicCommand.fieldRemoval.name: return event("hexpired", if: didWork)
-        case CollectionUpload.commandName: return ["restore"]
-        case ComputeCommand.fillName:
+        case .fill:
             guard reply == .ok else { return [] }
-            return value.map { Self.names(ofSetting: .bytes, hasExpiry: $0.expiry != nil) } ?? [
-                "del"
-            ]
-        // The commands inside a batch or an attempt have their own events.
-        case _ where command.traits.contains(.hidden): return []
-        case _ where command.group == "json": return event(command.name, if: hasChanged)
-        default: return event(command.name, if: didWork)
+            guard let value else { return ["del"] }
+            return Self.names(ofSetting: .bytes, hasExpiry: value.expiry != nil)
         }
     }
 
@@ -181,24 +159,19 @@ extension KeyEventLog {
     ) {
         let exists = if case .some = new { true } else { false }
         let name: String
-        switch command.name {
-        case "rename" where command[1] == command[2]: return
-        case "flushdb", "flushall", "xreadgroup": return
-        case "rename", "renamenx": name = exists ? "rename_to" : "rename_from"
-        case "move": name = exists ? "move_to" : "move_from"
-        case "copy": name = "copy_to"
-        case "xgroup":
+        switch ReplacementEventRule(of: command) {
+        case .silent: return
+        case .renames:
+            guard command[1] != command[2] else { return }
+            name = exists ? "rename_to" : "rename_from"
+        case .moves(let from, let to): name = exists ? to : from
+        case .changesGroup:
             let subcommand = String(decoding: command[1], as: UTF8.self).lowercased()
             guard subcommand == "setid" || old != new else { return }
             name = "xgroup-" + subcommand
-        case _ where !exists:
-            guard case .some = old else { return }
-            name = "del"
-        case "mset", "msetnx", "bitop": name = "set"
-        case "pfmerge": name = "pfadd"
-        case "sort": name = "sortstore"
-        case "georadius", "georadiusbymember": name = "georadiusstore"
-        default: name = command.name
+        case .stores(let stored):
+            if !exists, case .none = old { return }
+            name = exists ? stored : "del"
         }
         add([name], of: key)
     }
