@@ -54,7 +54,10 @@ struct AppendedFieldTests {
     func queries() {
         var query = GrepQuery("x")
         query.consistency = .quorum
-        for request in [Request.grep(query), .changes(ChangeQuery())] {
+        // Its last field is optional.
+        var changes = ChangeQuery()
+        changes.selectsMoves = true
+        for request in [Request.grep(query), .changes(changes)] {
             let message = request.encoded()
             #expect(MessageKind.request.reencoded(extended(message, at: 2)) == message)
         }
