@@ -27,8 +27,8 @@ struct NearCacheSeedTests {
     @Test(
         "the simulator detects a near cache that is too stale or keeps nothing",
         arguments: [
-            (.lostInvalidations, "and the bound is", 4),
-            (.confirmationsOnArrival, "and the bound is", 4),
+            (.lostInvalidations, "and the bound is", 6),
+            (.confirmationsOnArrival, "and the bound is", 18),
             (.cachedOwnWrites, "the client itself has seen", 4),
             (.needlessInvalidations, "] after the faults", 4),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])

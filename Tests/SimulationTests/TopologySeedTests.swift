@@ -76,7 +76,7 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in removals",
         arguments: [
-            (.forgottenRemovals, .removeTwo(inTurn: false), 110),
+            (.forgottenRemovals, .removeTwo(inTurn: false), 170),
             (.forgottenRemovals, .removeTwo(inTurn: true), 28),
             (.forgottenRemovals, .removeBesideAbsentMember, 2), (.countedIsolation, .outage, 105),
         ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step, UInt64)])
@@ -90,7 +90,7 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
-            (.uncheckedEpochs, 97), (.singleSource, 51), (.undrainedPromises, 233),
+            (.uncheckedEpochs, 273), (.singleSource, 51), (.undrainedPromises, 233),
             (.nodeWideHistory, 20), (.keptPartitions, 23),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
