@@ -12,12 +12,12 @@ extension Command {
 
     static let groups: [(title: String, commands: [Command])] = [
         ("Data", data), ("Cluster", cluster), ("Maintenance", maintenance), ("Security", security),
-        ("Other", [.man, .completion, .version]), ("Testing (unstable)", testing),
+        ("Other", [.mcp, .man, .completion, .version]), ("Testing (unstable)", testing),
     ]
 
     private static let data: [Command] = [
-        .load, .export, .watch, .stats, .top, .ttl, .expire, .lock, .ruleSet, .ruleList, .ruleShow,
-        .ruleDelete, .mcp,
+        .load, .export, .watch, .stats, .top, .ttl, .expire, .lock, .leases, .leasesBreak,
+        .ruleSet, .ruleList, .ruleShow, .ruleDelete,
     ]
     private static let cluster: [Command] = [
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
@@ -25,7 +25,7 @@ extension Command {
     ]
     private static let maintenance: [Command] = [
         .backupCreate, .backupVerify, .backupList, .restore, .jobs, .jobsList, .jobsShow,
-        .jobsCancel, .jobsWait, .leases, .leasesBreak, .compact, .repair, .awaitSync, .inspect,
+        .jobsCancel, .jobsWait, .compact, .repair, .awaitSync, .inspect,
     ]
     private static let security: [Command] = [
         .certsCreate, .certsClient, .certsRenew, .userAdd, .userList, .userRemove, .tokenCreate,

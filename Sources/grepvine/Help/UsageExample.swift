@@ -103,6 +103,8 @@ extension Command {
         "lock nightly-report -- make report": "run the job on only one machine at a time",
         "lock --wait 0s nightly-report -- make report":
             "exit immediately if another client holds the lock",
+        "leases": "list the locks that are held",
+        "leases break nightly-report": "stop the holder's job, and wait for the lock to be free",
         "status --server 10.0.0.1": "exit with code 0 if the cluster is healthy",
         "members": "list the members as seen by the first node that replies",
         "topology": "show each member's share of the partitions",
