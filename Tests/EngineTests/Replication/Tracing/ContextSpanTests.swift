@@ -43,7 +43,7 @@ struct ContextSpanTests {
         #expect(spans.allSatisfy { $0.value.traceID != Self.traceID && !$0.value.isError })
     }
 
-    @Test("a grep has a span on the owner that searches, and on the one that vouches")
+    @Test("a grep has a span on the one owner that searches")
     func grep() {
         let test = TracedCluster(ratio: 0)
         test.cluster.install(test.cluster.topology(ownedBy: [1, 2, 0]))
@@ -51,7 +51,7 @@ struct ContextSpanTests {
         #expect(test.http("GET /v1/grep?pattern=secret&consistency=quorum").response.status == 200)
         let spans = test.takeSpans()
         let searches = spans.filter { $0["grepvine.scanned_bytes"] != nil }
-        #expect(searches.map(\.node) == [0], "\(spans.paths)")
+        #expect(searches.map(\.node) == [1], "\(spans.paths)")
         #expect(spans.paths.contains("GET /v1/grep@0 > replica/search@0 > replica/search@1"))
         #expect(spans.paths.allSatisfy { $0.hasPrefix("GET /v1/grep@0") })
         #expect(!"\(spans)".contains("secret") && !spans.contains(where: \.value.isError))
