@@ -145,7 +145,8 @@ def measure(options: argparse.Namespace, stack: contextlib.ExitStack,
                         subject.lose_node()
                 for subject in subjects.values():
                     comparison.await_indexes(subject.cluster)
-                samples = comparison.alternate(options.rounds, {
+                # The cost of the writes varies by more than that of a small query.
+                samples = comparison.alternate(options.rounds * (4 if rate else 1), {
                     name: functools.partial(subject.costs, options.milliseconds / 1000, rate)
                     for name, subject in subjects.items()})
                 rows = []
