@@ -215,8 +215,11 @@ extension GrepvineSecretKey {
         -> [GrepvineSecretKey]
     {
         var keys: [GrepvineSecretKey] = []
-        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        for (index, line) in lines.enumerated() {
+        let text: [UInt8]
+        do { text = try TextDecoder.decode(bytes) } catch {
+            throw GrepvineError.notApplied(.badConfiguration, "\(path): \(error.reason)")
+        }
+        for (index, line) in TextDecoder.lines(of: text).enumerated() {
             let words = String(decoding: line, as: UTF8.self).split(whereSeparator: \.isWhitespace)
             guard let word = words.first, !word.hasPrefix("#") else { continue }
             guard words.count == 1, let key = GrepvineSecretKey(text: word) else {

@@ -121,7 +121,7 @@ final class AccessTests {
     func swiftClient() async throws {
         try await start(3)
         let added = await run(
-            "user add ann --role write --prefix team/", files: ["/dev/stdin": "pw\n"])
+            "user add ann --role write --prefix team/", files: ["-": "pw\n"])
         #expect(added.output == "added user ann\n", "\(added.errors)")
         let token = await run("token create --role write --prefix team/").output.trimmed
         for isStopped in [false, true] {

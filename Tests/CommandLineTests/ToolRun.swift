@@ -34,7 +34,7 @@ struct ToolRun {
             output: BufferedOutput(isTerminal: isTerminal),
             errors: BufferedOutput(isTerminal: isTerminal),
             variables: variables.mapValues { RawArgument($0) }, hostName: "box",
-            readFile: { path throws(CommandError) in
+            readFile: { path, _ throws(CommandError) in
                 guard let text = path.text.flatMap({ files[$0] }) else {
                     throw CommandError("\(path): no such file")
                 }

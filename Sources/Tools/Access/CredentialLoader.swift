@@ -4,6 +4,8 @@ import Grepvine
 /// Reads tokens and passwords from settings, files and the terminal. Its errors name the flag and
 /// never its value, which may be a secret that was given in place of a file name.
 enum CredentialLoader {
+    private static let maxFileSize = 64 << 10
+
     /// Returns the credentials with which a command authenticates; nil if none are set. A flag
     /// overrides credentials of the other kind from the environment or the configuration file.
     static func configured(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
@@ -42,7 +44,8 @@ enum CredentialLoader {
     {
         if values.isSet(.newPasswordFile) { return try read(.newPasswordFile, values, console) }
         guard console.canAsk else {
-            return try line(in: console.readFile("/dev/stdin"), from: "standard input")
+            return try line(
+                in: console.readLines("-", limit: maxFileSize), from: "standard input")
         }
         let password = try ask("Password: ")
         guard try ask("Repeat the password: ") == password else {
@@ -52,26 +55,26 @@ enum CredentialLoader {
     }
 
     private static func ask(_ prompt: String) throws(CommandError) -> String {
-        try line(
-            in: getpass(prompt).map { RawArgument(pointer: $0).bytes } ?? [], from: "the reply")
+        let reply = getpass(prompt).flatMap { RawArgument(pointer: $0).text }
+        return try line(in: [reply ?? ""], from: "the reply")
     }
 
     /// Returns the one line of the file that a flag names.
     static func read(_ flag: Flag<RawArgument?>, _ values: ResolvedSettings, _ console: Console)
         throws(CommandError) -> String
     {
-        guard let path = values[flag], let bytes = try? console.readFile(path) else {
-            throw CommandError("cannot read the file that --\(flag.flag) names")
+        let source = "the file that --\(flag.flag) names"
+        guard let path = values[flag] else { throw CommandError("--\(flag.flag) is required") }
+        let lines: [String]
+        do { lines = try console.readLines(path, limit: maxFileSize) } catch {
+            throw CommandError("cannot read \(source): \(error.reason(about: path))")
         }
-        return try line(in: bytes, from: "the file that --\(flag.flag) names")
+        return try line(in: lines, from: source)
     }
 
-    private static func line(in bytes: [UInt8], from source: String) throws(CommandError) -> String
-    {
-        let lines = String(validating: bytes, as: UTF8.self)?.split(whereSeparator: \.isNewline)
-        guard let lines, lines.count == 1 else {
-            throw CommandError("\(source) must hold the secret as one line of UTF-8")
-        }
-        return String(lines[0])
+    private static func line(in all: [String], from source: String) throws(CommandError) -> String {
+        let lines = all.filter { !$0.isEmpty }
+        try require(lines.count == 1, "\(source) must hold the secret as one line of UTF-8")
+        return lines[0]
     }
 }

@@ -46,7 +46,9 @@ extension BenchEnvironment {
     }
 
     private static func lines(of path: String) -> [Substring] {
-        guard let bytes = try? FileReader.read(RawArgument(path)) else { return [] }
+        guard let bytes = try? InputFile(RawArgument(path)).readAll(limit: 16 << 20) else {
+            return []
+        }
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n")
     }
 }

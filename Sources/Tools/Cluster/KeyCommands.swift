@@ -136,10 +136,10 @@ extension Invocation {
 /// Reads the value argument of `set`: a literal, `@FILE`, or `-` for standard input.
 enum ValueArgumentReader {
     static func bytes(_ argument: RawArgument, _ console: Console) throws(CommandError) -> [UInt8] {
-        if argument == "-" { return try console.readFile("/dev/stdin") }
+        if argument == "-" { return try console.readFile(argument, Record.maxValueSize) }
         guard argument.hasPrefix("@") else { return argument.bytes }
         let rest = argument.dropFirst(1)
-        return rest.hasPrefix("@") ? rest.bytes : try console.readFile(rest)
+        return rest.hasPrefix("@") ? rest.bytes : try console.readFile(rest, Record.maxValueSize)
     }
 }
 

@@ -87,11 +87,11 @@ extension Invocation {
         }
         if let path = values[.schema] {
             try require(rule.validation == nil, "--schema and --any-value cannot be used together")
-            let json = try console.readFile(path)
+            let json = try console.readText(path, limit: Console.maxSettingsFileSize)
             do {
                 rule.validation = .schema(try DocumentSchema(json).text)
             } catch {
-                throw CommandError("\(path): \(error.reason)")
+                throw CommandError("\(path.inputName): \(error.reason)")
             }
         }
         try require(rule != PrefixRule(), "--ttl, --schema or --any-value is required")

@@ -10,8 +10,8 @@ package struct Console: Sendable {
     package let errors: BufferedOutput
     package let variables: [String: RawArgument]
     package let hostName: String
-    /// Reads an entire file, for `--config` and `@FILE` arguments.
-    package let readFile: @Sendable (RawArgument) throws(CommandError) -> [UInt8]
+    /// Returns the exact bytes of a file, or of standard input for `-`, if they are within a limit.
+    package let readFile: @Sendable (RawArgument, _ limit: Int) throws(CommandError) -> [UInt8]
     /// Registers a closure that the first SIGINT or SIGTERM calls instead of ending the process.
     var onInterrupt: @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in }
 
@@ -20,7 +20,10 @@ package struct Console: Sendable {
             output: BufferedOutput(descriptor: STDOUT_FILENO),
             errors: BufferedOutput(descriptor: STDERR_FILENO),
             variables: CurrentProcess.environment,
-            hostName: HostName.current, readFile: FileReader.read,
+            hostName: HostName.current,
+            readFile: { path, limit throws(CommandError) in
+                try InputFile(path).readAll(limit: limit)
+            },
             onInterrupt: { ShutdownSignals.install(stop: $0) })
     }
 

@@ -68,6 +68,8 @@ struct GrepCommandOptions {
         if let problem = query.targetProblem { throw CommandError(problem) }
     }
 
+    private static let maxPatternFileSize = 64 << 20
+
     private static func patterns(
         for query: GrepQuery, _ values: ResolvedSettings,
         _ arguments: inout ArraySlice<RawArgument>, _ console: Console
@@ -75,19 +77,12 @@ struct GrepCommandOptions {
         var patterns = values[.regexp]
         let changesKeys = values[.delete] || values[.expire] != nil
         for path in values[.patternFile] {
-            // Any line can have a byte order mark, because files may have been concatenated.
-            let lines = try console.readFile(path == "-" ? "/dev/stdin" : path).split(
-                separator: .lineFeed, omittingEmptySubsequences: false
-            ).map { $0.starts(with: "\u{feff}".utf8) ? $0.dropFirst(3) : $0 }
+            let lines = try console.readLines(path, limit: maxPatternFileSize)
             if changesKeys, query.options.inverted, lines.allSatisfy({ $0.isEmpty }) {
                 throw CommandError(
                     "\(path) is empty, so with -v it protects no document; nothing was changed")
             }
-            for (index, line) in lines.enumerated() where index < lines.count - 1 || !line.isEmpty {
-                let line = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
-                guard let text = String(validating: line, as: UTF8.self) else {
-                    throw CommandError("\(path): line \(index + 1) is not valid UTF-8")
-                }
+            for (index, text) in lines.enumerated() {
                 // A line of spaces looks empty, and matches nearly as much.
                 if changesKeys, text.allSatisfy(\.isWhitespace) {
                     throw CommandError(

@@ -5,10 +5,10 @@ struct CursorFile {
     let path: RawArgument
 
     /// Returns the stored cursor, or nil if the file does not exist.
-    func read() throws(CommandError) -> String? {
+    func read(_ console: Console) throws(CommandError) -> String? {
         guard path.bytes.withPath({ access($0, F_OK) == 0 || errno != ENOENT }) else { return nil }
-        let words = String(decoding: try FileReader.read(path), as: UTF8.self)
-            .split(whereSeparator: \.isWhitespace)
+        let words = try console.readLines(path, limit: Console.maxSettingsFileSize)
+            .flatMap { $0.split(whereSeparator: \.isWhitespace) }
         try require(
             words.count == 1, "\(path): the file does not hold a cursor; remove it to start again")
         return String(words[0])

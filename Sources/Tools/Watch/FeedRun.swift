@@ -52,7 +52,9 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         console = invocation.console
         cursorFile = values[.cursorFile].map(CursorFile.init)
         try require(given == nil || cursorFile == nil, "--cursor cannot be used with --cursor-file")
-        if let cursor = try cursorFile?.read() ?? given { self.query.start = .cursor(cursor) }
+        if let cursor = try cursorFile?.read(console) ?? given {
+            self.query.start = .cursor(cursor)
+        }
     }
 
     /// Reads the feed until a flag, a signal or a closed output ends it.

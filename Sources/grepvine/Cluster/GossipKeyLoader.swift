@@ -28,8 +28,8 @@ enum GossipKeyLoader {
     static func readKeys(_ path: RawArgument, _ console: Console) throws(CommandError)
         -> [GrepvineSecretKey]
     {
-        let bytes = try console.readFile(path)
-        do { return try GrepvineSecretKey.keys(inFile: bytes, named: "\(path)") } catch {
+        let bytes = try console.readFile(path, Console.maxSettingsFileSize)
+        do { return try GrepvineSecretKey.keys(inFile: bytes, named: path.inputName) } catch {
             throw CommandError(error.message)
         }
     }
@@ -39,9 +39,10 @@ enum GossipKeyLoader {
         -> GrepvineSecretKey
     {
         if argument == "-" || argument.hasPrefix("@") {
-            let path = argument == "-" ? "/dev/stdin" : argument.dropFirst(1)
+            let path = argument == "-" ? argument : argument.dropFirst(1)
             let keys = try readKeys(path, console)
-            try require(keys.count == 1, "\(path): expected one key, found \(keys.count)")
+            try require(
+                keys.count == 1, "\(path.inputName): expected one key, found \(keys.count)")
             return keys[0]
         }
         guard let key = argument.text.flatMap({ GrepvineSecretKey(text: $0) }) else {

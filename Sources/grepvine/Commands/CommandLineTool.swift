@@ -123,7 +123,8 @@ enum CommandLineTool {
         let path =
             flags[.config] ?? console.variables["GREPVINE_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
         if let path {
-            try ConfigurationFile(path: "\(path)", bytes: console.readFile(path)).apply(to: &values)
+            let text = try console.readText(path, limit: Console.maxSettingsFileSize)
+            try ConfigurationFile(path: path.inputName, bytes: text).apply(to: &values)
         }
         try EnvironmentSource.apply(console.variables, to: &values)
         return values

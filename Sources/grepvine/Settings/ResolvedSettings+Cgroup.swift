@@ -8,7 +8,7 @@ extension ResolvedSettings {
     /// limits of the cgroup, if it has any.
     mutating func followCgroupLimit(on console: Console) throws(CommandError) {
         guard accepts(.maxMemory) else { return }
-        let limits = ProcessLimits { try? console.readFile(RawArgument($0)) }
+        let limits = ProcessLimits { try? console.readFile(RawArgument($0), 16 << 20) }
         let nodes = accepts(.nodeCount) ? self[.nodeCount] : 1
         let cores = accepts(.cores) ? self[.cores] : 1
         if !isSet(.grepThreads), let count = limits.grepThreads(nodes: nodes * cores) {

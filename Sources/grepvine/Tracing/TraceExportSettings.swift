@@ -79,9 +79,8 @@ struct TraceExportSettings: Sendable {
             try check(header, source: "\(values.source(of: .traceHeaders)): item \(index + 1)")
         }
         guard let path = values[.traceHeadersFile] else { return headers }
-        let lines = try console.readFile(path).split(
-            separator: 10, omittingEmptySubsequences: false)
-        for (index, bytes) in lines.enumerated() {
+        let text = try console.readText(path, limit: Console.maxSettingsFileSize)
+        for (index, bytes) in TextDecoder.lines(of: text).enumerated() {
             let line = String(decoding: bytes, as: UTF8.self).trimmed
             if line.isEmpty || line.first == "#" { continue }
             let source = "\(path): line \(index + 1)"

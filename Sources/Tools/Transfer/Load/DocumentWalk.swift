@@ -49,7 +49,7 @@ struct DocumentWalk: Sendable {
         switch fileInfo.st_mode & S_IFMT {
         case S_IFDIR:
             do {
-                for name in try FileReader.names(in: path) {
+                for name in try Self.names(in: path) {
                     visit(Self.join(path, name), isExplicit: false)
                 }
             } catch {
@@ -64,6 +64,24 @@ struct DocumentWalk: Sendable {
             let rejected = rejection(kind == S_IFLNK ? "a symbolic link" : "not a regular file")
             if isExplicit { failed.append(rejected) } else { skipped.append(rejected) }
         }
+    }
+
+    /// Returns the names in a directory in bytewise order, without `.` and `..`.
+    private static func names(in path: [UInt8]) throws(CommandError) -> [[UInt8]] {
+        guard let directory = path.withPath({ opendir($0) }) else {
+            throw CommandError(systemError)
+        }
+        defer { closedir(directory) }
+        var names: [[UInt8]] = []
+        // Only `errno` distinguishes a failure from the end of the directory.
+        errno = 0
+        while let entry = readdir(directory) {
+            let name = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
+            if name != [46], name != [46, 46] { names.append(name) }
+            errno = 0
+        }
+        guard errno == 0 else { throw CommandError(systemError) }
+        return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     private static func join(_ folder: [UInt8], _ name: [UInt8]) -> [UInt8] {

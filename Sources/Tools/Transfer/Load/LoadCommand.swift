@@ -85,8 +85,10 @@ struct LoadRun {
             return .rejected(rejection("key would be empty or longer than \(limit)"))
         }
         let bytes: [UInt8]
-        do { bytes = try FileReader.read(file.path, limit: maxValueSize) } catch {
-            return .rejected(rejection(error.message))
+        // The walk has found a file of this name, so `-` is not standard input here.
+        let path = file.path == Array("-".utf8) ? "./-" : RawArgument(file.path)
+        do { bytes = try InputFile(path).readAll(limit: maxValueSize) } catch {
+            return .rejected(rejection(error.reason(about: path)))
         }
         var type = GrepvineContentType(path: file.path, content: bytes)
         do throws(SchemaViolation) {
