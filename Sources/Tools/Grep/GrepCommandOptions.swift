@@ -88,6 +88,9 @@ struct GrepCommandOptions {
                     throw CommandError(
                         "\(path): line \(index + 1) is an empty pattern; nothing was changed")
                 }
+                if let problem = PatternLine.problem(in: text) {
+                    throw CommandError("\(path): line \(index + 1) \(problem)")
+                }
                 patterns.append(text)
             }
         }
