@@ -12,6 +12,8 @@ import GrepvineDistCore
     private let count: Int
     private(set) var index = 0
     private var status = Status.plain
+    /// Whether `NaN`, `Infinity` and `-Infinity` are numbers, as Python writes them.
+    private let allowsNonFinite: Bool
 
     /// Whether the last string had escapes, or the reason for a failure. Both share one byte, so
     /// that error reporting does not slow down valid input.
@@ -34,7 +36,8 @@ import GrepvineDistCore
     @inline(__always)
     var hasEscape: Bool { status == .escaped }
 
-    init(_ text: UnsafeRawBufferPointer, at start: Int = 0) {
+    init(_ text: UnsafeRawBufferPointer, at start: Int = 0, allowsNonFinite: Bool = false) {
+        self.allowsNonFinite = allowsNonFinite
         unsafe base = text.baseAddress
         count = text.count
         index = start
@@ -43,6 +46,9 @@ import GrepvineDistCore
     /// Moves past the rest of the text, and returns nil if that is one valid value.
     mutating func firstError(maxDepth: Int) -> JSONError? {
         if skipValue(maxDepth: maxDepth), finish() || fail(.trailingText) { return nil }
+        if index == 0, let error = JSONError(startOf: (0..<min(count, 4)).map(byte(at:))) {
+            return error
+        }
         let limit = status == .tooDeep ? " \(maxDepth)" : ""
         return JSONError(reason: status.rawValue + limit, offset: index)
     }
@@ -143,11 +149,23 @@ import GrepvineDistCore
         case UInt8(ascii: "n"): return takeWord(endingAfter: 4, with: "n", "u", "l", "l")
         default:
             _ = take("-")
-            guard take("0") || skipDigits(), !take(".") || skipDigits() else { return false }
+            guard take("0") || skipDigits() else { return allowsNonFinite && skipNonFinite() }
+            guard !take(".") || skipDigits() else { return false }
             guard take("e") || take("E") else { return true }
             _ = take("+") || take("-")
             return skipDigits()
         }
+    }
+
+    @inline(never)
+    private mutating func skipNonFinite() -> Bool {
+        let isSigned = byte(at: index &- 1) == UInt8(ascii: "-")
+        let word = byte(at: index) == UInt8(ascii: "N") && !isSigned ? "NaN" : "Infinity"
+        for (offset, letter) in word.utf8.enumerated() where byte(at: index + offset) != letter {
+            return false
+        }
+        index += word.utf8.count
+        return true
     }
 
     /// Moves past `length` bytes if these are their last four.

@@ -43,10 +43,10 @@
             stringDepth: stringDepth)
     }
 
-    /// The value, or nil for a container.
+    /// The value, or nil for a container and for `NaN`, which equals nothing.
     package var scalar: JSONScalar? {
         switch first {
-        case "{", "[": nil
+        case "{", "[", "N": nil
         case "n": .null
         case "t", "f": .bool(first == "t")
         case "\"": .text(text)
@@ -56,7 +56,7 @@
 
     /// Calls `body` with each element of an array, or with each member of an object and its name.
     package func forEachChild(_ body: (_ name: JSONNode?, _ value: JSONNode) -> Void) {
-        var cursor = unsafe JSONCursor(bytes)
+        var cursor = unsafe JSONCursor(bytes, allowsNonFinite: true)
         guard cursor.skip("[") || cursor.skip("{") else { return }
         repeat {
             guard let item = cursor.readNode(stringDepth) else { return }
@@ -113,8 +113,10 @@
 
 extension JSONNode {
     /// Creates the root of a text. Returns nil unless the text is a single valid JSON value.
-    package init?(_ text: UnsafeRawBufferPointer) {
-        var cursor = unsafe JSONCursor(text)
+    ///
+    /// - Parameter allowsNonFinite: Whether `NaN`, `Infinity` and `-Infinity` are valid.
+    package init?(_ text: UnsafeRawBufferPointer, allowsNonFinite: Bool = true) {
+        var cursor = unsafe JSONCursor(text, allowsNonFinite: allowsNonFinite)
         guard let root = cursor.readNode(), cursor.finish() else { return nil }
         self = root
     }

@@ -11,8 +11,14 @@ package struct JSONNumber: Hashable, Sendable {
     /// Larger exponents count as this one, which avoids an overflow.
     private static let maxExponent = 1_000_000_000_000_000
 
-    /// - Parameter text: A well-formed decimal number, with or without an exponent.
+    /// - Parameter text: A well-formed decimal number, with or without an exponent, or an infinity.
     package init(_ text: some RandomAccessCollection<UInt8>) {
+        guard text.last != UInt8(ascii: "y") else {
+            sign = text.first == UInt8(ascii: "-") ? -1 : 1
+            digits = "1"
+            exponent = 2 * Self.maxExponent
+            return
+        }
         let mantissa = text.prefix { $0 | 0x20 != UInt8(ascii: "e") }
         let isSignificant = { (byte: UInt8) in byte > UInt8(ascii: "0") }
         guard let first = mantissa.firstIndex(where: isSignificant),
@@ -42,7 +48,7 @@ package struct JSONNumber: Hashable, Sendable {
     /// Returns nil unless the whole text is a number in the syntax of JSON.
     package init?(validating text: [UInt8]) {
         let isNumber = unsafe text.withUnsafeBytes {
-            unsafe JSONNode($0).map { $0.isNumber && $0.size == text.count }
+            unsafe JSONNode($0, allowsNonFinite: false).map { $0.isNumber && $0.size == text.count }
         }
         guard isNumber == true else { return nil }
         self.init(text)

@@ -111,7 +111,7 @@ package struct JSONPathMatcher: Sendable {
         _ document: UnsafeRawBufferPointer, mayBeEncoded: Bool,
         _ isLast: (_ path: Int, JSONNode) -> Bool
     ) -> Outcome {
-        var cursor = unsafe JSONCursor(document)
+        var cursor = unsafe JSONCursor(document, allowsNonFinite: true)
         var progress: Progress = (finals, .invalid, mayBeEncoded)
         let isValid = visitValue(
             &cursor, in: initials, maxDepth: JSONNode.maxDepth, &progress, isLast)
@@ -209,7 +209,7 @@ package struct JSONPathMatcher: Sendable {
         -> Bool
     {
         guard let comparison = state.comparison else { return true }
-        let isNumber = first == UInt8(ascii: "-") || first &- UInt8(ascii: "0") < 10
+        let isNumber = first &- UInt8(ascii: "0") < 10 || first == UInt8(ascii: "-") || first == UInt8(ascii: "I")
         guard state.type == (isNumber ? UInt8(ascii: "0") : first) else {
             return comparison == .notEqual
         }

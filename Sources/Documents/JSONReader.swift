@@ -14,6 +14,7 @@ package struct JSONReader {
 
     let bytes: [UInt8]
     private let end: Int
+    private let allowsNonFinite: Bool
     /// The position after the latest token.
     private(set) var offset: Int
     /// The position of the latest scalar or member name, including any quotes.
@@ -25,10 +26,12 @@ package struct JSONReader {
     ///   - text: The part of `bytes` to read; nil for all.
     ///   - maxDepth: The limit on the nesting of containers, and thereby on the caller's recursion.
     ///   - allowsLoneSurrogates: Whether an escaped surrogate without a partner counts as U+FFFD.
+    ///   - allowsNonFinite: Whether `NaN`, `Infinity` and `-Infinity` are numbers.
     package init(
         _ bytes: [UInt8], in text: Range<Int>? = nil, maxDepth: Int,
-        allowsLoneSurrogates: Bool = false
+        allowsLoneSurrogates: Bool = false, allowsNonFinite: Bool = false
     ) throws(JSONError) {
+        self.allowsNonFinite = allowsNonFinite
         self.bytes = bytes
         offset = text?.lowerBound ?? 0
         end = text?.upperBound ?? bytes.count
@@ -132,7 +135,7 @@ package struct JSONReader {
         // The cursor does not escape.
         unsafe bytes.withUnsafeBytes { bytes in
             let text = unsafe UnsafeRawBufferPointer(rebasing: bytes[..<(part?.upperBound ?? end)])
-            var cursor = unsafe JSONCursor(text, at: part?.lowerBound ?? offset)
+            var cursor = unsafe JSONCursor(text, at: part?.lowerBound ?? offset, allowsNonFinite: allowsNonFinite)
             return body(&cursor)
         }
     }
@@ -144,7 +147,10 @@ extension JSONReader {
         throws(SchemaViolation)
     {
         guard (try? UTF8Span(validating: bytes.span.extracting(text ?? bytes.indices))) != nil
-        else { throw SchemaViolation(.invalidJSON, "the text is not valid UTF-8") }
+        else {
+            let error = JSONError(startOf: Array(bytes[text ?? bytes.indices].prefix(4)))
+            throw SchemaViolation(.invalidJSON, error?.reason ?? "the text is not valid UTF-8")
+        }
         do { try self.init(bytes, in: text, maxDepth: maxDepth) } catch {
             throw SchemaViolation(error)
         }

@@ -12,6 +12,12 @@ struct SerializedLayout {
         if let size = unsafe Self.headerSize(of: bytes), size <= bytes.count - 2 {
             range = size..<bytes.count
         }
+        // JSON behind a header may have the byte order mark of UTF-8.
+        if range.lowerBound > 1, range.count >= 5, unsafe bytes[range.lowerBound] == 0xef,
+            unsafe bytes[range].starts(with: "\u{feff}".utf8)
+        {
+            range = range.dropFirst(3)
+        }
         let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[range])
         // One byte is too little to tell a header from text.
         guard let format = unsafe Self.format(of: payload, allowsJSON: range.lowerBound > 1) else {

@@ -117,9 +117,11 @@ package struct JSONFilter: Sendable {
         prefilter = sample.rarest(of: choices).map { Prefilter(choices[$0], for: sample) }
     }
 
-    /// Returns whether the document can be tested and the expression holds.
+    /// Returns whether the document is standard JSON that can be tested, and the expression holds.
     package func matches(_ document: RawSpan) -> Bool {
-        unsafe document.withUnsafeBytes { unsafe test($0) == true }
+        unsafe document.withUnsafeBytes {
+            unsafe test($0) == true && (isEmpty || JSONNode($0, allowsNonFinite: false) != nil)
+        }
     }
 
     /// Returns whether the expression holds, or nil if the document is not valid JSON, exceeds a
