@@ -165,6 +165,7 @@ extension HintedHandoff: NodeComponent {
 
 extension TombstoneGC: NodeComponent {
     static func tick(in node: Node) {
+        node.tombstoneGC.isAwaited = node.context.now.instant < node.jobs.awaitsPurgeUntil
         if node.tombstoneGC.isPollDue(node.context, node.replica) {
             node.tombstoneGC.startPoll(from: node.watermark, node.context, node.replica)
         }

@@ -3,11 +3,15 @@ import GrepvineStorage
 
 /// One node's share of `grepvine compact` (docs/design/jobs.md).
 ///
-/// The node waits until earlier deletions have taken effect in its store, rewrites the store, and
-/// has the old files deleted. A stage that stalls is abandoned and reported, so the work ends.
+/// The node waits until earlier deletions have taken effect in its store and their tombstones are
+/// purged, rewrites the store, and has the old files deleted. A stage that stalls is abandoned and
+/// reported, so the work ends.
 package struct NodeCompaction {
     private enum Stage: Equatable {
-        case repairing, sweeping, collecting, sealing, rewriting
+        case repairing, sweeping, collecting
+        /// Waiting for `TombstoneGC` to purge up to this timestamp.
+        case purging(HybridTimestamp)
+        case sealing, rewriting
         /// Waiting for the checkpoint with this sequence number.
         case checkpointing(UInt64)
         case finished
@@ -72,6 +76,7 @@ package struct NodeCompaction {
             collections = replica.store.collectionsWithChunks.sorted()[...]
             stage = .collecting
         case .collecting: collect(handoff, context, replica)
+        case .purging(let limit): awaitPurge(upTo: limit, context, replica)
         case .sealing:
             let hasBegun = replica.beginFullCompaction()
             guard hasEnded(remaining: hasBegun ? 0 : 1, now) else { return }
@@ -114,6 +119,24 @@ package struct NodeCompaction {
         note(collections.count, "chunks", "collections whose dropped chunks are still stored")
         note(hinted.count, "hints", "nodes whose missed writes are kept in memory")
         replica.replyCache.removeAll(now: context.now.instant)
+        stage = .purging(HybridTimestamp(context.now.wall + VersionClock.tolerance))
+    }
+
+    /// Waits until the store has no old tombstone, which holds the name of a deleted key.
+    private mutating func awaitPurge(
+        upTo limit: HybridTimestamp, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        let unpurged = Partition.all.filter {
+            replica.store.earliestPurge(in: $0).map { $0 <= limit } == true
+        }
+        let pending = unpurged.count { partition in
+            guard let topology = context.topology, !topology.isJoint(partition) else {
+                return false
+            }
+            return topology.owners(of: partition).allSatisfy { context.isReachable($0) }
+        }
+        guard hasEnded(remaining: pending, context.now.instant) else { return }
+        note(unpurged.count, "tombstones", "partitions that keep the names of deleted keys")
         stage = .sealing
     }
 
@@ -125,7 +148,8 @@ package struct NodeCompaction {
         return true
     }
 
-    private mutating func note(_ count: Int, _ code: String, _ subject: String) {
+    /// Reports a number of places in which dead values may remain.
+    package mutating func note(_ count: Int, _ code: String, _ subject: String) {
         if count > 0 { errors.append(JobError(code: code, message: "\(subject): \(count)")) }
     }
 }

@@ -36,6 +36,8 @@ package struct JobCoordinator {
     package var unfinished: [String] = []
     /// The number of their parts that needed a worker at the last poll.
     package var waitingParts = 0
+    /// The time until which a compaction on some node may be waiting for `TombstoneGC`.
+    package private(set) var awaitsPurgeUntil = Instant.start
     /// When the jobs are read next; never while none is unfinished.
     private var nextPoll = Instant.distantFuture
     var isPolling = false
@@ -903,10 +905,16 @@ struct CompactionAttempt {
 extension JobCoordinator {
     /// How long a new job waits for a node that is unreachable.
     private static let connectTimeout = Duration.seconds(3)
+    /// Longer than the time between two polls of a running job.
+    private static let purgeRequestLifetime = Duration.seconds(5)
 
     /// Gives up the parts of unreachable nodes, and claims this node's part if it is free to.
     private mutating func reviewCompaction(_ job: Job, _ context: NodeContext) {
         guard case .compact(let nodes) = job.specification else { return }
+        // A partition's first owner purges for all, whatever the stage of its own part is.
+        if job.parts.contains(where: { $0.state != .done && $0.cursor == 0 }) {
+            awaitsPurgeUntil = context.now.instant + Self.purgeRequestLifetime
+        }
         let isOverdue = context.now.wall - job.createdAt > Self.connectTimeout
         let unreached = nodes.indices.filter { isOverdue && !context.isReachable(nodes[$0]) }
             .map { (part: $0, name: context.name(of: nodes[$0])) }
@@ -925,11 +933,41 @@ extension JobCoordinator {
         guard trial != job else { return }
         if own != nil { isClaiming = true }
         changeJob(job.id, for: nil, context, change) { result, jobs in
-            if own != nil { jobs.isClaiming = false }
-            guard let lease = try? result.get().lease else { return }
-            jobs.compaction = CompactionAttempt(
-                lease: lease, work: NodeCompaction(now: context.now),
-                nextReport: context.now.instant + PartAttempt.reportInterval)
+            guard let lease = try? result.get().lease else {
+                if own != nil { jobs.isClaiming = false }
+                return
+            }
+            jobs.redactFinishedJobs(context) { failures, jobs in
+                var work = NodeCompaction(now: context.now)
+                work.note(failures, "jobs", "records of jobs that may name keys")
+                jobs.isClaiming = false
+                jobs.compaction = CompactionAttempt(
+                    lease: lease, work: work,
+                    nextReport: context.now.instant + PartAttempt.reportInterval)
+            }
+        }
+    }
+
+    /// Removes the users' texts from the finished jobs, and continues with the number of failures.
+    private mutating func redactFinishedJobs(
+        _ context: NodeContext, then finish: @escaping (Int, inout JobCoordinator) -> Void
+    ) {
+        readRecord(JobIndex.recordName, context) {
+            (result: Result<JobIndex?, GrepvineError>, jobs) in
+            guard case .success(let index) = result else { return finish(1, &jobs) }
+            let ids = index?.entries.map(\.id) ?? []
+            guard !ids.isEmpty else { return finish(0, &jobs) }
+            var remaining = ids.count
+            var failures = 0
+            for id in ids {
+                jobs.updateRecord(Job.recordName(id), context) { (job: inout Job?, _) in
+                    if job?.isFinished == true { job?.removeTexts() }
+                } then: { result, jobs in
+                    if case .failure = result { failures += 1 }
+                    remaining -= 1
+                    if remaining == 0 { finish(failures, &jobs) }
+                }
+            }
         }
     }
 

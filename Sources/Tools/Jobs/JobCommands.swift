@@ -15,7 +15,8 @@ extension Command {
         "compact", summary: "Remove deleted and overwritten values from memory and disk.",
         details: [
             "Starts a job in which every node rewrites its data and replaces its compression"
-                + " dictionaries, while it serves requests. Only administrators may run it.",
+                + " dictionaries, while it serves requests. That also removes the names of deleted"
+                + " keys and tags. Only administrators may run it.",
             "Exit code 3 means that values may remain, for example on a node that is down. The"
                 + " command names the nodes and reasons. Interrupting it does not stop the job.",
         ]

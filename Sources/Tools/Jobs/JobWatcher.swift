@@ -94,10 +94,9 @@ struct JobWatcher {
         invocation.print(report) { $0.summary + "\n" }
         guard let job = report.jobs.first else { return .failure }
         if case .compact = job.specification {
-            let tombstones = job.counts.skipped.counted("tombstone")
             console.printMessage(
-                "what remains: the names of deleted keys in \(tombstones) and in"
-                    + " the change feed's history, and bytes in buffers and freed disk blocks")
+                "what remains: the names of deleted keys in the change feed's history in memory,"
+                    + " and bytes in buffers and freed disk blocks")
         }
         guard job.state == .completed, job.counts.rejected == 0 else {
             for line in job.errorLines { console.warn(line) }

@@ -176,6 +176,16 @@ package struct Job: Hashable, Sendable {
         specification = specification.redacted
     }
 
+    /// Removes the name of an imported file and the messages of errors, which may name keys.
+    package mutating func removeTexts() {
+        if case .compact = specification { return }
+        if case .importFile(var work) = specification {
+            work.name = ""
+            specification = .importFile(work)
+        }
+        for index in errors.indices { errors[index].message = "a compaction has removed the text" }
+    }
+
     private mutating func add(_ error: JobError, of worker: String) {
         var error = JobError(
             worker: worker, code: Self.truncated(error.code, to: Self.maxNameLength),

@@ -74,6 +74,8 @@ package struct TombstoneGC {
     private var unreachableSince: [NodeID: Instant] = [:]
     /// Unreachable members that rounds no longer wait for.
     var excluded: Set<NodeID> = []
+    /// Whether a compaction waits for the purge, which then comes as early as under high pressure.
+    package var isAwaited = false
 
     static let maxRounds = 8
 
@@ -100,7 +102,7 @@ extension TombstoneGC {
             if deadline <= context.now.instant { poll = nil }
             return false
         }
-        let isEarly = pressure > .none && nextEarlyPoll <= context.now.instant
+        let isEarly = (isAwaited || pressure > .none) && nextEarlyPoll <= context.now.instant
         guard isEarly || nextPoll <= context.now.instant, inProgressCount == 0 else {
             return false
         }
@@ -125,7 +127,7 @@ extension TombstoneGC {
     {
         let repair = context.configuration.repair
         let margin =
-            pressure == .none
+            pressure == .none && !isAwaited
             ? repair.purgeMargin
             : min(repair.purgeMargin, repair.earlyPurgeMargin / speedup(context))
         return HybridTimestamp(min(watermark.wall, context.now.wall) + (.zero - margin))
