@@ -24,6 +24,8 @@ struct CollectionSearch {
     private var selectedBytes = 0
     /// Whether an element has passed the filter.
     private var hasElements = false
+    /// Whether a negation has spared an element that could not be read.
+    private var hasUnreadElements = false
     private var lastDecoded: (part: Int, elements: DecodedElements)?
     /// The forms that the elements in `lastDecoded` may have.
     private var forms: ValueForms = .plain
@@ -71,7 +73,7 @@ struct CollectionSearch {
             if selectedBytes > Self.maxSelectedBytes { break }
         }
         if query.output == .keysWithoutMatch {
-            let passesFilter = hasElements || !query.filter.examinesContent
+            let passesFilter = (hasElements || !query.filter.examinesContent) && !hasUnreadElements
             hit.matchingLines =
                 hit.matchingLines == 0 && passesFilter && !hit.encodings.isUnreadable ? 1 : 0
         }
@@ -80,7 +82,8 @@ struct CollectionSearch {
             hit.matches = 0
             selected = []
         }
-        if hit.matchingLines > 0 && !query.target.isListing || hit.encodings.isUnreadable {
+        let hasHit = hit.matchingLines > 0 && !query.target.isListing
+        if hasHit && !hasUnreadElements || hit.encodings.isUnreadable {
             hit.encodings.remove(.unrecognized)
         }
         guard hit.matchingLines > 0 || hit.encodings.isReported,
@@ -165,7 +168,11 @@ struct CollectionSearch {
             {
                 passes = nil
             }
-            if passes == nil, !encodings.isUnreadable { hit.encodings.insert(.untested) }
+            if passes == nil, !encodings.isUnreadable {
+                let reason = unreadReason(entry)
+                if !reason.isEmpty { hasUnreadElements = true }
+                hit.encodings.formUnion(reason.isEmpty ? .untested : reason)
+            }
             guard passes == true else { continue }
             hasElements = true
             guard isSelected else { continue }
@@ -192,6 +199,7 @@ struct CollectionSearch {
         let excluded = missing.count..<missing.count + query.filter.excluded.count
         if missing.isEmpty, query.admitsUnreadable { return true }
         var failures: GrepEncodings = []
+        var unread: GrepEncodings = []
         func admits(_ matches: (inout LineMatcher) -> Bool) -> Bool {
             for index in missing where matcher.withCondition(index, matches) {
                 missing.removeAll { $0 == index }
@@ -209,12 +217,17 @@ struct CollectionSearch {
             guard isAdmitted else { return false }
             let forms = text.withUnsafeBytes(ValueForms.init(ofStoredElements:))
             for element in decoded.elements where forms == .encoded && query.decodesValues {
-                guard let value = decoded.decodedValue(of: element) else { continue }
+                let value = decoded.decodedValue(of: element)
+                if query.sparesUnread, unread.isEmpty {
+                    unread = decoded.unreadReason(element, value)
+                }
+                guard let value else { continue }
                 failures.formUnion(value.failures)
                 if value.exceedsTranscodingLimit { failures.insert(.oversized) }
                 guard admits({ $0.text(of: value).isMatch }) else { return false }
             }
         }
+        if missing.isEmpty, failures.isEmpty { failures = unread }
         if missing.isEmpty, failures.isEmpty || query.admitsUnreadable { return true }
         hit.encodings.formUnion(failures)
         return false
@@ -294,6 +307,17 @@ struct CollectionSearch {
 
     /// Returns whether an element passes the filter on its own; nil if it cannot be tested.
     private func passes(_ entry: Entry, _ matcher: inout LineMatcher) -> Bool? {
+        let passes = passesConditions(entry, &matcher)
+        return passes == true && !unreadReason(entry).isEmpty ? nil : passes
+    }
+
+    /// Returns the reason for which the query's negation spares an element; empty if it does not.
+    private func unreadReason(_ entry: Entry) -> GrepEncodings {
+        guard forms == .encoded, query.sparesUnread else { return [] }
+        return entry.part.unreadReason(entry.element, entry.value)
+    }
+
+    private func passesConditions(_ entry: Entry, _ matcher: inout LineMatcher) -> Bool? {
         if entry.value?.exceedsTranscodingLimit == true, query.testsAbsence { return nil }
         guard reader.type != .hash, query.filter.examinesContent else { return true }
         let isMet =

@@ -25,6 +25,15 @@ extension DecodedElements {
         }
     }
 
+    /// Returns the reason for which a negation must not select an element; empty if there is none.
+    ///
+    /// - Parameter value: The element's `decodedValue`.
+    func unreadReason(_ element: Element, _ value: DecodedValue?) -> GrepEncodings {
+        if isUnrecognized(element, value) { return .unrecognized }
+        let isUnread = value?.hasUnreadPart ?? withBytes(of: element) { $0.hasBinaryData }
+        return isUnread ? .untested : []
+    }
+
     func withBytes<Result>(of element: Element, _ body: (UnsafeRawBufferPointer) -> Result)
         -> Result
     {

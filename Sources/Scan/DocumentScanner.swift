@@ -50,6 +50,7 @@ struct DocumentScanner {
     /// Whether the index knows that the values which are being inspected are all readable.
     var areReadable = false
     private let reportsUnrecognized: Bool
+    private let sparesUnread: Bool
     /// Whether a hit has only a key and a number of lines.
     private let omitsLines: Bool
     var work = SearchStats()
@@ -132,6 +133,7 @@ struct DocumentScanner {
         elementPrefilter = matcher.elementPrefilter
         usesScreen = !ignoresValues && !target.isListing
         reportsUnrecognized = matcher.reported.contains(.unrecognized)
+        sparesUnread = task.query.sparesUnread
         isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
@@ -297,6 +299,9 @@ struct DocumentScanner {
         _ first: FirstMatch?, _ slices: [Range<Int>]?
     ) -> MatchedDocument? {
         if first == nil, requiresMatchingLine { return nil }
+        if sparesUnread, value.hasBinaryData {
+            return MatchedDocument(record: record, lineCount: 1, forms: forms)
+        }
         let isOneLine = isText && slices == nil && LineMatcher.isOneLine(value)
         let isMatch: Bool? =
             switch first {

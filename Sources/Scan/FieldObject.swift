@@ -1,7 +1,9 @@
 import GrepvineDataTypes
+import GrepvineSearch
 
 /// The document of a hash or of a stream entry: a JSON object with a string for each field. Bytes
 /// that are not UTF-8 are kept, so that a path can step into a field that holds a binary value.
+/// A field with a byte order mark is its text.
 struct FieldObject {
     private(set) var json = Array("{}".utf8)
 
@@ -31,7 +33,13 @@ struct FieldObject {
         json.append(UInt8(ascii: "}"))
     }
 
-    private mutating func appendString(_ bytes: Slice<UnsafeRawBufferPointer>) {
+    private mutating func appendString(_ field: Slice<UnsafeRawBufferPointer>) {
+        let bytes = UnsafeRawBufferPointer(rebasing: field)
+        guard let text = MarkedText(bytes), text.isValid else { return appendQuoted(bytes) }
+        text.bytes.withUnsafeBytes { appendQuoted($0) }
+    }
+
+    private mutating func appendQuoted(_ bytes: UnsafeRawBufferPointer) {
         json.append(Self.quote)
         for byte in bytes {
             if byte < 0x20 {

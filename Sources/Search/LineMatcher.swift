@@ -17,6 +17,7 @@ package struct LineMatcher: Sendable {
     let hasFilter: Bool
     /// See `GrepQuery.reportedEncodings`.
     package let reported: GrepEncodings
+    private let sparesUnread: Bool
     var finder: LineFinder
     private let speller: LineSpeller
     /// The builder of the query's fields, which the caller applies to each hit; nil if it has none.
@@ -43,6 +44,7 @@ package struct LineMatcher: Sendable {
         conditions = try Self.compileConditions(of: query)
         hasFilter = query.filter.examinesContent
         reported = query.reportedEncodings
+        sparesUnread = query.sparesUnread
     }
 
     /// A callback that is polled periodically, also within a document, and returns true to stop the
@@ -326,15 +328,18 @@ extension LineMatcher {
         version: GrepvineVersion,
         after position: GrepPosition?, into hits: inout HitList
     ) -> Bool {
-        func search(_ text: UnsafeRawBufferPointer, _ decoded: DecodedText?, passes: Bool?) -> Bool
-        {
+        func search(
+            _ text: UnsafeRawBufferPointer, _ decoded: DecodedText?, passes: Bool?,
+            isUnrecognized: Bool
+        ) -> Bool {
             let encodings = decoded?.encodings ?? []
             guard let passes else {
                 guard unsafe hasMatch(text), !isStopped, !encodings.isUnreadable else {
                     return false
                 }
-                unsafe hits.append(
-                    key: key, version: version, matchingLines: 0, encodings: .untested)
+                let reason: GrepEncodings =
+                    isUnrecognized && query.filter.jsonPath == nil ? .unrecognized : .untested
+                unsafe hits.append(key: key, version: version, matchingLines: 0, encodings: reason)
                 return true
             }
             guard passes else { return false }
@@ -349,8 +354,11 @@ extension LineMatcher {
         var encodings: GrepEncodings
         if forms == .encoded {
             let decoded = unsafe DecodedValue(value)
+            let isUnrecognized = decoded.problems == .unrecognized
             if let (text, passes) = textToSearch(in: decoded),
-                unsafe text.bytes.withUnsafeBytes({ unsafe search($0, text, passes: passes) })
+                unsafe text.bytes.withUnsafeBytes({
+                    unsafe search($0, text, passes: passes, isUnrecognized: isUnrecognized)
+                })
             {
                 return true
             }
@@ -359,13 +367,17 @@ extension LineMatcher {
         } else {
             if !query.target.isListing {
                 let text = forms == .plain ? nil : unsafe respell(value)
+                var passes: Bool? = true
+                if hasFilter { passes = unsafe text == nil ? selects(value) : passesFilter(value) }
+                if passes == true, sparesUnread, unsafe value.hasBinaryData { passes = nil }
+                let isUnrecognized = unsafe passes == nil && value.isBinary
                 let isHit =
                     if let text {
                         unsafe text.bytes.withUnsafeBytes {
-                            unsafe search($0, text, passes: passesFilter(value))
+                            unsafe search($0, text, passes: passes, isUnrecognized: isUnrecognized)
                         }
                     } else {
-                        unsafe search(value, nil, passes: hasFilter ? selects(value) : true)
+                        unsafe search(value, nil, passes: passes, isUnrecognized: isUnrecognized)
                     }
                 if isHit { return true }
             }
@@ -421,7 +433,8 @@ extension LineMatcher {
         }
         if value.exceedsTranscodingLimit, query.testsAbsence { return (text, nil) }
         let passes = testPath(on: value.documentText)
-        return passes == false ? nil : (text, passes)
+        guard passes != false else { return nil }
+        return (text, sparesUnread && value.hasUnreadPart ? nil : passes)
     }
 
     /// Returns the innermost layer that has a matching line, or else the decoded text, with its
@@ -429,7 +442,7 @@ extension LineMatcher {
     package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
         var chosen = (text: value.layers[value.layers.count - 1].text, isMatch: false)
         for (depth, layer) in value.layers.reversed().enumerated()
-        where !layer.isCompressed || !query.options.inverted {
+        where !layer.isSuperseded && (!layer.isCompressed || !query.options.inverted) {
             let expansions = layer.expansions.filter {
                 unsafe $0.bytes.withUnsafeBytes {
                     unsafe finder.hasMatchingLine($0) || respell($0) != nil
@@ -451,7 +464,8 @@ extension LineMatcher {
             }
             text.encodings.formUnion(layer.text.encodings)
             // A serialized value is one line, which has matched, whatever bytes it is stored in.
-            if query.options.inverted, depth > 0, !value.serializers.isEmpty {
+            // Nor can the bytes of marked text be divided into its lines.
+            if query.options.inverted, depth > 0, layer.isMarked || !value.serializers.isEmpty {
                 text = DecodedText(bytes: [], encodings: [])
             }
             chosen = (text, true)
@@ -501,6 +515,14 @@ extension LineMatcher {
 extension GrepQuery {
     /// Whether a value can be selected because a pattern does not match it.
     package var testsAbsence: Bool { !requiresMatchingLine || !filter.excluded.isEmpty }
+
+    /// Whether the absence of a match selects whole values or elements, which binary data in them
+    /// could make wrong. An inverted search for lines is left to show what it has selected.
+    package var sparesUnread: Bool {
+        guard target == .values, !selectsEveryDocument else { return false }
+        return !filter.excluded.isEmpty || output == .keysWithoutMatch
+            || options.inverted && (output == .keys || options.selectsWholeKeys)
+    }
 
     /// Whether the search looks beyond the stored bytes of values.
     package var decodesValues: Bool {
@@ -577,7 +599,7 @@ extension GrepQuery {
     /// Whether a value can pass the filter although a part of it is unreadable. That part may match
     /// an excluded pattern, or hold the member that should have prevented a deletion.
     package var admitsUnreadable: Bool {
-        filter.excluded.isEmpty && (filter.jsonPath == nil || !options.selectsWholeKeys)
+        !sparesUnread && filter.excluded.isEmpty && (filter.jsonPath == nil || !options.selectsWholeKeys)
     }
 
     /// Returns the query that finds the lines of a required or excluded pattern.

@@ -64,7 +64,7 @@ struct CachedObjectTests {
     /// and a repetition must change nothing.
     private static func keys(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [String] {
         var query = query
-        query.output = .keys
+        if query.output != .keysWithoutMatch { query.output = .keys }
         let results = try [true, false, false].map { isIndexed in
             try SearchFixture.run(query, fixture.snapshot(withIndex: isIndexed)).hits.map { hit in
                 let reason = hit.encodings.intersection([.untested, .unrecognized])
@@ -223,6 +223,163 @@ struct CachedObjectTests {
             query.output = .lineCounts
             let hits = try SearchFixture.run(query, fixture.snapshot(withIndex: true)).hits
             #expect(hits.map(\.encodings) == [encodings])
+        }
+    }
+}
+
+/// Byte order marks, and negations of what cannot be read.
+extension CachedObjectTests {
+    private static func marked(_ text: String) -> [String: [UInt8]] {
+        let units = ("\u{feff}" + text).utf16.map { [UInt8($0 & 255), UInt8($0 >> 8)] }
+        return [
+            "utf8": Array(("\u{feff}" + text).utf8), "little": Array(units.joined()),
+            "big": units.flatMap { $0.reversed() },
+            "twice": Array(("\u{feff}\u{feff}" + text).utf8),
+        ]
+    }
+
+    /// Returns the MessagePack of an object whose member `data` has these bytes.
+    private static func packed(_ bytes: [UInt8]) -> [UInt8] {
+        let size = [UInt8(bytes.count >> 8), UInt8(bytes.count & 255)]
+        return latin1("\u{82}\u{a4}kind\u{a4}page\u{a4}data\u{c5}") + size + bytes
+    }
+
+    @Test("marked text has the hits of the same text without a mark", arguments: 0..<3)
+    func markedText(seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
+        let words = ["# note ", "order 7 ", "Zoë ", "𝄞 ", "\n", "\r\n", "иголка "]
+        let text = "# order\n" + (0..<200).map { _ in words.randomElement(using: &random)! }.joined()
+        let plain = Self.fixture(["k": Array(text.utf8)])
+        let fixture = Self.fixture(Self.marked(text))
+        for pattern in ["^# order$", "(?i)ZOË 𝄞", "^[^#]", "^$", #"\x{feff}|\x00"#, "иголка"] {
+            for isInverted in [false, true] {
+                var query = GrepQuery(pattern)
+                query.options.inverted = isInverted
+                let lines = try plain.expected(query).map(\.lines)
+                for isIndexed in [false, true] {
+                    let snapshot = fixture.snapshot(withIndex: isIndexed)
+                    let hits = try SearchFixture.run(query, snapshot).hits
+                    #expect(hits.map(\.lines) == Array(repeatElement(lines, count: 4).joined()), "\(query)")
+                }
+            }
+        }
+    }
+
+    @Test("marked JSON is a document in every layer", arguments: ValueEncoding.allCases)
+    func markedLayers(_ encoding: ValueEncoding) throws {
+        let values = Self.marked(#"{"status":"active","mail":"zoë@example.org"}"#)
+        let all = values.keys.sorted()
+        let wrapped = values.mapValues { encoding.encode($0) }
+        let embedded = values.mapValues { value -> [UInt8] in
+            let run = String(decoding: ValueEncoding.base64.encode(value), as: UTF8.self)
+            return Array(#"{"data":"\#(run)"}"#.utf8)
+        }
+        let stores: [(SearchFixture, String)] = [
+            (Self.fixture(values), "$"), (Self.fixture(wrapped), "$"),
+            (Self.fixture(embedded), "$.data"),
+            (Self.fixture(values.mapValues(Self.packed)), "$.data"),
+            (Self.fixture([:], hashes: values.mapValues { ["data": $0] }), "$.data"),
+            (Self.fixture([:], hashes: wrapped.mapValues { ["data": $0] }), "$.data"),
+        ]
+        for (fixture, root) in stores {
+            #expect(try Self.keys(GrepQuery("zoë@example"), fixture) == all)
+            #expect(try Self.keys(where: "\(root).status == 'active'", fixture) == all)
+            #expect(try Self.keys(where: "$..status == 'active'", fixture) == all)
+            #expect(try Self.keys(where: "\(root).status != 'active'", fixture) == [])
+        }
+    }
+
+    @Test("a marked field compares as its text")
+    func markedField() throws {
+        let fixture = Self.fixture([:], hashes: Self.marked("active").mapValues { ["status": $0] })
+        #expect(try Self.keys(where: "$.status == 'active'", fixture).count == 4)
+        #expect(try Self.keys(where: "$.status != 'active'", fixture) == [])
+    }
+
+    @Test("bytes that only begin like UTF-16 hide no match")
+    func falseMarks() throws {
+        let text = "to ada@example.org"
+        let cut = try #require(Self.marked(text + " now")["little"]).dropLast()
+        let fixture = Self.fixture([
+            "ascii": [0xff, 0xfe] + text.utf8, "cut": Array(cut),
+            "stream": [0xfe, 0xff, 1] + ValueEncoding.gzip.encode(text),
+        ])
+        var query = GrepQuery("ada@example")
+        #expect(try Self.keys(query, fixture) == ["ascii", "cut", "stream"])
+        query.options.inverted = true
+        #expect(try Self.keys(query, fixture) == [])
+    }
+
+    @Test("a negated pattern selects nothing that has binary data, and counts it")
+    func negatedPatterns() throws {
+        let wide = Array("to ada@example.org".utf8).flatMap { [$0, 0] }
+        let late = Array(String(repeating: "text ", count: 1000).utf8) + wide
+        let fixture = Self.fixture(
+            [
+                "late": late, "packed": Self.packed([0x80] + wide), "text": Array("bob".utf8),
+                "wide": wide, "zipped": ValueEncoding.gzip.encode(wide),
+            ],
+            hashes: [
+                "fields": ["name": Array("bob".utf8)],
+                "mixed": ["name": Array("bob".utf8), "data": wide],
+            ])
+        var queries = [GrepQuery(""), GrepQuery("ada@"), GrepQuery("ada@")]
+        queries[0].filter.excluded = ["ada@"]
+        queries[1].options.inverted = true
+        queries[2].output = .keysWithoutMatch
+        for query in queries {
+            #expect(
+                try Self.keys(GrepJob(query, .delete).searchQuery, fixture) == [
+                    "fields", "late untested", "mixed unrecognized", "packed untested", "text",
+                    "wide unrecognized", "zipped unrecognized",
+                ], "\(query)")
+        }
+    }
+
+    @Test(
+        "a negated path leaves a string untested that begins like JSON and is none",
+        arguments: [
+            #"{"status":"active","note":"cut"#, #"{"status":"active",}"#, "{'status': 'active'}",
+            #"{"status":"active"}{"status":"active"}"#, #"[{"status":"active"},"#, "[1, 2,",
+            #""{\"status\":\"active\"}""#, "\u{feff}" + #"{"status":"active","score":nan}"#,
+        ])
+    func malformedStrings(_ text: String) throws {
+        let bytes = Array(text.utf8)
+        let quoted = text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
+        let fixture = Self.fixture(
+            [
+                "json": Array(#"{"data":"\#(quoted)"}"#.utf8), "packed": Self.packed(bytes),
+                "log": Array(#"{"data":"[INFO] started [ok]"}"#.utf8),
+            ],
+            hashes: ["hash": ["data": bytes], "zipped": ["data": ValueEncoding.zlib.encode(bytes)]])
+        let expected = [
+            "hash untested", "json untested", "log", "packed untested", "zipped untested",
+        ]
+        #expect(try Self.keys(where: "$.data.status != 'active'", fixture) == expected)
+        guard text.contains("\":") else { return }
+        #expect(try Self.keys(where: "!$..status", fixture) == expected)
+    }
+
+    @Test("NaN equals nothing, and the infinities lie beyond all numbers")
+    func nonFiniteNumbers() throws {
+        let texts = ["high": "Infinity", "low": "-Infinity", "nan": "NaN", "one": "1"]
+        let values = texts.mapValues { Array(#"{"id": 7, "score": \#($0), "all": [\#($0)]}"#.utf8) }
+        let stores: [(SearchFixture, String)] = [
+            (Self.fixture(values), "$"),
+            (Self.fixture(values.mapValues { Array("json:".utf8) + $0 }), "$"),
+            (Self.fixture([:], hashes: values.mapValues { ["data": $0] }), "$.data"),
+        ]
+        let conditions = [
+            "> 1e999": ["high"], "< -1e999": ["low"], "<= 1": ["low", "one"],
+            "!= 1": ["high", "low", "nan"], "== null": [], "== 'NaN'": [],
+        ]
+        for (fixture, root) in stores {
+            #expect(try Self.keys(where: "\(root).id == 7", fixture) == texts.keys.sorted())
+            for (test, keys) in conditions {
+                for path in ["\(root).score \(test)", "\(root).all[?@ \(test)]"] {
+                    #expect(try Self.keys(where: path, fixture) == keys, "\(path)")
+                }
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ import base64
 import gzip
 import json
 import lzma
+import subprocess
 import zlib
 
 import pytest
@@ -89,3 +90,35 @@ def test_decoded_reads_wait_while_unread_ones_fill_the_budget(node):
         wait_until("a read waits", lambda: node.metrics()["client_memory_delays_total"])
         assert node.get("/v1/keys/zlib?decode=true") == TEXT.decode()
         assert len(node.get(target)) == size
+
+
+def test_marked_elements_are_searched_and_stay_as_they_are(node):
+    record = json.dumps({"to": "Åsa", "score": float("nan")}, ensure_ascii=False)
+    for encoding in "utf-8", "utf-16-le", "utf-16-be":
+        value = ("\ufeff" + record).encode(encoding)
+        call(node.resp, "SET", "m:string", value)
+        call(node.resp, "DEL", "m:list", "m:set", "m:sorted", "m:stream")
+        call(node.resp, "RPUSH", "m:list", "first", value)
+        call(node.resp, "SADD", "m:set", value)
+        call(node.resp, "ZADD", "m:sorted", 1, value)
+        call(node.resp, "XADD", "m:stream", "*", "data", value)
+        for words in [r'(^|\t)\{"to": "Åsa'], ["--json-path", '$..to == "Åsa"']:
+            assert node.require("grep", "-l", "--prefix", "m:", *words).split() == [
+                "m:list", "m:set", "m:sorted", "m:stream", "m:string"]
+        assert node.require("get", "--decode", "m:string") == record
+        assert call(node.resp, "STRLEN", "m:string") == len(value)
+        status, *_, problem = node.request(
+            "PUT", "/v1/keys/json", value, {"content-type": "application/json"})
+        assert status == 400 and "byte order mark" in str(problem)
+
+
+@pytest.mark.parametrize("words", [["--not", "ada@"], ["-v", "ada@"]])
+def test_a_negation_deletes_nothing_that_it_could_not_read(node, words):
+    wide = "ada@example.org".encode("utf-16-le")
+    call(node.resp, "MSET", "n:wide", wide, "n:text", "bob@example.org")
+    call(node.resp, "RPUSH", "n:list", wide)
+    call(node.resp, "HSET", "n:hash", "name", "bob", "data", wide)
+    done = subprocess.run(node.cli("grep", "--prefix", "n:", *words, "--delete", "--yes"),
+                          capture_output=True, text=True, timeout=60)
+    assert "not recognized: 3 " in done.stderr
+    assert node.require("keys", "--prefix", "n:").split() == ["n:hash", "n:list", "n:wide"]

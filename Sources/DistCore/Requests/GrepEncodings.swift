@@ -46,6 +46,10 @@ package struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvert
     package static var unrecognized: Self { Self(rawValue: 1 << 18) }
     /// A value that `GrepSummary.untimedValues` counts.
     package static var untimed: Self { Self(rawValue: 1 << 19) }
+    /// The byte order mark of UTF-8.
+    package static var byteOrderMark: Self { Self(rawValue: 1 << 20) }
+    /// UTF-16 with a byte order mark, which is shown as UTF-8.
+    package static var utf16: Self { Self(rawValue: 1 << 21) }
     /// The members that say why a part of a value was not searched.
     package static var unreadable: Self {
         Self(rawValue: xz.rawValue | bzip2.rawValue | damaged.rawValue | oversized.rawValue)
@@ -72,6 +76,6 @@ package struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvert
     private static let allNames = [
         "base64", "zlib", "gzip", "zstd", "lz4", "json-escapes", "xz", "bzip2", "damaged",
         "oversized", "msgpack", "pickle", "php", "marshal", "header", "untested", "java", "kryo",
-        "unrecognized",
+        "unrecognized", "untimed", "bom", "utf-16",
     ]
 }

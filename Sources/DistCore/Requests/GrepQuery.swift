@@ -443,13 +443,14 @@ public struct GrepSummary: Hashable, Sendable {
     /// not be searched in full. `GrepQuery.Target.unreadableValues` lists them.
     public var unreadableValues = 0
     /// The number of keys in this page's range with a value or an element that the patterns select,
-    /// but that `GrepFilter.jsonPath` or `GrepQuery.fields` could not read, such as plain text.
+    /// but that `GrepFilter.jsonPath` or `GrepQuery.fields` could not read, such as plain text, or
+    /// in which binary data may hold what a negation excludes.
     /// They match neither a condition nor its negation, and do not make the result incomplete.
     public var untestedValues = 0
     /// The number of keys in this page's range that have no match, but a binary value or element of
     /// unknown format, which may hide one. They do not make the result incomplete. Only a search
-    /// for a pattern with the output `keys`, or one that names QUORUM, counts them, and
-    /// `GrepQuery.Target.unrecognizedValues` lists them.
+    /// for a pattern with the output `keys`, or one that names QUORUM, counts them all. A negation
+    /// counts those that it spares. `GrepQuery.Target.unrecognizedValues` lists them.
     public var unrecognizedValues = 0
     /// The number of matching keys in this page's range that have no valid `GrepQuery.timeField`.
     /// In an order by time they come before all hits. They do not make the result incomplete.

@@ -84,7 +84,9 @@ struct HitCounter {
         if hits.truncateLast(to: HitList.maxHitBytes) { table[.dropped] += 1 }
         let totals = hits.entries[hits.count - 1].totals
         if decodesValues, totals.encodings.isUnreadable { table[.unreadable] += 1 }
-        if totals.encodings.contains(.untested) { table[.untested] += 1 }
+        // A count has no tally for unknown formats, which it meets only under a negation.
+        let isSpared = decodesValues && totals.encodings.contains(.unrecognized)
+        if isSpared || totals.encodings.contains(.untested) { table[.untested] += 1 }
         if totals.encodings.contains(.untimed) { table[.untimed] += 1 }
         if readsLines {
             hits.forEachLine(ofHit: hits.count - 1) { line in

@@ -213,6 +213,9 @@ struct Base64Run {
                 unsafe count < 48
                 ? StreamHeader.first(in: sample, 0..<1) != nil : StreamHeader.exists(in: sample)
             if hasHeader, hasStream(self) { return .max }
+            if size == Self.sampleSize, let text = unsafe MarkedText(sample), text.isValid {
+                return .max
+            }
             let score = unsafe sample.textScore
             guard score < minTextScore, size == Self.sampleSize, count < size else { return score }
             // A small object has too little text. With a limit of 0, it is only parsed.

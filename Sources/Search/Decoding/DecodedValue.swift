@@ -9,6 +9,10 @@ package struct DecodedValue {
         var text: DecodedText
         /// Whether the next layer comes from streams in this one.
         var isCompressed = false
+        /// Whether the next layer comes from marked text in this one, and whether it has all the
+        /// text of this one, which then is not searched.
+        var isMarked = false
+        var isSuperseded = false
         /// The layer's lines with the strings of Kryo restored, if it has any, and with their runs
         /// of base64 decoded once, twice, and so on.
         var expansions: [DecodedText] = []
@@ -30,6 +34,8 @@ package struct DecodedValue {
         let root: Int?
         /// The bytes before the stream that held the range.
         var header: ArraySlice<UInt8> = []
+        /// The number of wrappers that may still be removed.
+        var depth = DecodedValue.maxDepth
     }
 
     /// The maximum number of bytes that the streams of one value may yield.
@@ -46,6 +52,8 @@ package struct DecodedValue {
     private var annotations: [JSONAnnotations?]
     /// Whether a column is binary data that was neither decoded nor transcoded.
     private var hasUnknownBinary = false
+    /// Whether a serialized value has a binary string that does not decode to text.
+    private var hasUnreadString = false
     /// The wrappers of the stored bytes, if the caller has removed them already.
     private var unwrapped: [ValueDecoder.Payload]?
     /// The total size of the streams' and runs' contents.
@@ -99,6 +107,14 @@ package struct DecodedValue {
     /// The `failures`, or else `unrecognized` if a part is binary data of an unknown format.
     package var problems: GrepEncodings {
         failures.isEmpty && hasUnknownBinary ? .unrecognized : failures
+    }
+
+    /// Whether binary data remains in any place, and may hold text in an unknown encoding.
+    package var hasUnreadPart: Bool {
+        if hasUnknownBinary || hasUnreadString { return true }
+        return unsafe layers[layers.count - 1].text.bytes.withUnsafeBytes {
+            unsafe $0.hasBinaryData
+        }
     }
 
     /// Whether a serialized column is too large to have a document. Its bytes remain readable.
@@ -188,8 +204,8 @@ package struct DecodedValue {
     /// Adds a layer. If it has wrappers, returns the text in which their contents replace them, and
     /// sets `columns` to the places of these contents.
     private mutating func addLayer(_ text: DecodedText, _ columns: inout [Column]) -> DecodedText? {
-        let depth = Self.maxDepth - layers.count
         var layer = Layer(text: text)
+        var hasOwnText = false
         var inner = DecodedText(bytes: [], encodings: text.encodings)
         var places = [Column]()
         var runs = [ValueDecoder.Payload]()
@@ -199,6 +215,7 @@ package struct DecodedValue {
         unsafe text.bytes.withUnsafeBytes { bytes in
             for entry in columns {
                 let column = entry.range
+                let depth = entry.depth
                 let payloads =
                     unsafe unwrapped.take() ?? decoder.unwrap(bytes.part(column), depth: depth)
                 let gaps = Self.gaps(in: column, between: payloads)
@@ -239,8 +256,15 @@ package struct DecodedValue {
                     places.append(
                         Column(
                             range: inner.append(payload), root: isWrapper ? root : nil,
-                            header: text.bytes[column].prefix(payload.range.lowerBound)))
-                    if payload.encodings != .base64 { layer.isCompressed = true }
+                            header: text.bytes[column].prefix(payload.range.lowerBound),
+                            depth: payload.marked == nil ? depth - 1 : depth))
+                    if let marked = payload.marked {
+                        layer.isMarked = true
+                        if !marked.isValid { hasUnknownBinary = true }
+                    } else if payload.encodings != .base64 {
+                        layer.isCompressed = true
+                    }
+                    if payload.marked?.isComplete != true { hasOwnText = true }
                     producedBytes += payload.content.count
                     copied = column.upperBound
                 }
@@ -252,6 +276,7 @@ package struct DecodedValue {
             runs += unsafe decoder.runs(in: bytes, scanned..<bytes.count, depth: Self.maxDepth)
         }
         layer.expansions = (kryo.bytes.isEmpty ? [] : [kryo]) + expansions(of: text, runs)
+        layer.isSuperseded = layer.isMarked && !hasOwnText && kryo.bytes.isEmpty
         layers.append(layer)
         guard !places.isEmpty else { return nil }
         if copied < text.bytes.count { inner.bytes += text.bytes[copied...] }
@@ -281,6 +306,12 @@ package struct DecodedValue {
         defer { decoder = outer }
         let runs = unsafe text.bytes.withUnsafeBytes {
             unsafe decoder.runs(in: $0, 0..<$0.count, depth: Self.maxDepth)
+        }
+        var rest = runs[...]
+        hasUnreadString = binary.contains { string in
+            rest = rest.drop { $0.range.upperBound <= string.lowerBound }
+            guard let run = rest.first, run.range == string else { return true }
+            return unsafe run.content.withUnsafeBytes { unsafe $0.hasBinaryData }
         }
         layers.append(Layer(text: text, expansions: expansions(of: text, runs), binary: binary))
     }

@@ -4,7 +4,7 @@ import GrepvineDocuments
 ///
 /// Transcoding writes punctuation, numbers and dates, but copies the letters of strings, and the
 /// digits beside them. A word that every match contains must therefore be in the stored bytes, or
-/// in a stream or base64 there.
+/// in a stream, base64 or UTF-16 there.
 ///
 /// It does not know where a string starts, so it reads base64 in all four alignments, and never
 /// rules out base64 of several lines.
@@ -48,7 +48,7 @@ struct SerializedPrefilter: Sendable {
         unsafe words.first(in: bytes, from: 0, to: bytes.count) == nil
             && !words.hasAcceptedEscape(bytes)
             && StreamHeader.first(in: bytes, 0..<bytes.count) == nil
-            && StreamHeader.lz4Block(in: bytes) == nil
+            && StreamHeader.lz4Block(in: bytes) == nil && !MarkedText.mayHaveUTF16(bytes)
     }
 
     /// Returns the runs of letters and digits that can only have been copied from a string.

@@ -45,8 +45,12 @@ extension UnsafeRawBufferPointer {
 
     /// Whether the first 4 KiB have invalid UTF-8, or a control character that neither text nor a
     /// terminal's output has.
-    package var isBinary: Bool {
-        let end = Swift.min(count, 4096)
+    package var isBinary: Bool { unsafe isBinary(upTo: Swift.min(count, 4096)) }
+
+    /// Whether any part is such data.
+    package var hasBinaryData: Bool { unsafe isBinary(upTo: count) }
+
+    private func isBinary(upTo end: Int) -> Bool {
         var index = 0
         while index < end {
             // The final block overlaps the one before it.

@@ -4,13 +4,15 @@ import GrepvineDocuments
 
 /// Removes single layers of encoding from one value, within a budget for all of them.
 struct ValueDecoder {
-    /// The content of a compressed stream or a run of base64, and the range that encodes it.
+    /// The content of a stream, a run of base64 or marked text, and the range that encodes it.
     struct Payload {
         var range: Range<Int>
         var content: [UInt8]
         var encodings: GrepEncodings
         /// For a run of base64, the number of layers that may be removed from its content.
         var depth = 0
+        /// The text, if the encoding is a byte order mark.
+        var marked: MarkedText?
     }
 
     /// The reasons why a part of the value could not be decoded.
@@ -55,10 +57,24 @@ struct ValueDecoder {
         }
     }
 
-    /// Returns what a wrapper holds: its streams, or its content if it consists of base64.
+    /// Returns what a wrapper holds: its streams, or its content if it is base64 or marked text.
     ///
-    /// - Parameter depth: The number of layers that may still be removed.
+    /// - Parameter depth: The number of layers that may still be removed. A mark is not counted.
     mutating func unwrap(_ bytes: UnsafeRawBufferPointer, depth: Int) -> [Payload] {
+        if let text = unsafe MarkedText(bytes) {
+            // A library's header before a stream may begin like UTF-16.
+            if text.encoding == .utf16,
+                unsafe !text.isValid || text.bytes.withUnsafeBytes({ unsafe $0.isBinary }),
+                case let payloads = unsafe streams(in: bytes, depth: depth), !payloads.isEmpty
+            {
+                return payloads
+            }
+            return [
+                Payload(
+                    range: 0..<bytes.count, content: text.bytes, encodings: text.encoding,
+                    marked: text)
+            ]
+        }
         if let run = unsafe Base64Run.leading(
             bytes, hasStream: { unsafe hasStream($0, in: bytes) }),
             case (let content, let range) = unsafe run.decode(in: bytes), range.lowerBound == 0,
@@ -115,6 +131,10 @@ struct ValueDecoder {
                 if inner.isEmpty { break }
                 for payload in inner { encodings.formUnion(payload.encodings) }
                 content = content.replacing(inner) { $0 += $1.content }
+            }
+            if let text = unsafe content.withUnsafeBytes({ unsafe MarkedText($0) }) {
+                content = text.isComplete ? text.bytes : text.bytes + content
+                encodings.formUnion(text.encoding)
             }
             payloads.append(
                 Payload(range: range, content: content, encodings: encodings, depth: depth - 1))

@@ -10,7 +10,8 @@ package enum ValueForms: UInt8, Sendable {
     case quoted
     /// The value has other JSON escapes.
     case escaped
-    /// The value has a compressed stream, base64 or the strings of Kryo, or is serialized.
+    /// The value has a compressed stream, base64, a byte order mark or the strings of Kryo, or is
+    /// serialized.
     case encoded
 
     /// Creates the case whose raw value is in the two lowest bits.
@@ -56,10 +57,15 @@ package enum ValueForms: UInt8, Sendable {
         guard self != .encoded, unsafe !bytes.isBinary else { return nil }
     }
 
-    /// Returns false unless a value may be compressed, serialized or base64 as a whole.
+    /// Returns false unless a value may be compressed, serialized, marked or base64 as a whole.
     static func mayBeWrapped(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        unsafe StreamHeader.exists(in: bytes) || Serializer.mayHaveWritten(bytes)
+        unsafe StreamHeader.exists(in: bytes) || isMarkedOrSerialized(bytes)
             || Base64Run.leading(bytes, hasStream: { _ in true }) != nil
+    }
+
+    @inline(__always)
+    private static func isMarkedOrSerialized(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe MarkedText.begins(bytes) || Serializer.mayHaveWritten(bytes)
     }
 
     /// Probes the stored lines of a collection, in which each backslash is doubled.
@@ -67,7 +73,7 @@ package enum ValueForms: UInt8, Sendable {
         self = .encoded
         guard unsafe bytes.isText(0..<bytes.count),
             unsafe Base64Run.candidate(in: bytes, from: 0, Base64Run.minWholeLength) == nil,
-            unsafe !Self.hasSerializedColumn(bytes)
+            unsafe !Self.hasEncodedColumn(bytes)
         else { return }
         var forms = Self.plain
         var next = 0
@@ -79,20 +85,20 @@ package enum ValueForms: UInt8, Sendable {
                 forms = .escaped
             } else if unsafe bytes[index + 1] == UInt8(ascii: "n") {
                 // An escaped line feed ends each field and value of a stream entry.
-                if unsafe Serializer.mayHaveWritten(bytes.part(field..<index)) { return }
+                if unsafe Self.isMarkedOrSerialized(bytes.part(field..<index)) { return }
                 field = next
             }
         }
         self = forms
     }
 
-    private static func hasSerializedColumn(_ lines: UnsafeRawBufferPointer) -> Bool {
+    private static func hasEncodedColumn(_ lines: UnsafeRawBufferPointer) -> Bool {
         var start = 0
         var lineEnd = -1
         while start < lines.count {
             if start > lineEnd { lineEnd = unsafe lines.lineFeed(from: start, to: lines.count) }
             let end = unsafe lines.first(of: 9, from: start, to: lineEnd)
-            if unsafe Serializer.mayHaveWritten(lines.part(start..<end)) { return true }
+            if unsafe isMarkedOrSerialized(lines.part(start..<end)) { return true }
             start = end + 1
         }
         return false

@@ -23,6 +23,8 @@ import GrepvineDocuments
         case reference(JSONNode?)
         /// Bytes that are neither text nor decoded, a damaged stream, or data beyond a limit.
         case unread
+        /// Text that begins like an object or array, but is not JSON. See `ContainerShape.hasName`.
+        case malformed(hasName: Bool)
     }
 
     /// The maximum number of strings within each other. The index removes as many levels of
@@ -69,21 +71,21 @@ import GrepvineDocuments
         }
     }
 
-    /// Returns false if a string certainly holds no document. Nothing is decompressed.
+    /// Returns false if a string certainly holds no document, not even a malformed one. Nothing is
+    /// decompressed.
     ///
     /// - Parameter mayBeEncoded: Whether to consider other documents than JSON.
     @Sendable static func mayExist(in string: JSONNode, mayBeEncoded: Bool) -> Bool {
-        // JSON begins with a bracket or with whitespace, either of which may be escaped.
-        guard unsafe mayBeEncoded || "{[ \\".utf8.contains(string.bytes[1]) else { return false }
+        // JSON begins with a bracket, whitespace or a byte order mark, which may be escaped.
+        let first = unsafe string.bytes[1]
+        guard mayBeEncoded || first == 0xef || "{[ \\".utf8.contains(first) else { return false }
         var buffer = [UInt8]()
         var mayExist = false
         unsafe string.withText(buffer: &buffer) { text in
-            let first = unsafe text.first { $0 > UInt8(ascii: " ") }
-            let last = unsafe text.last { $0 > UInt8(ascii: " ") }
+            let shape = unsafe ContainerShape(text)
             mayExist =
-                unsafe first == UInt8(ascii: "{") && last == UInt8(ascii: "}")
-                || first == UInt8(ascii: "[") && last == UInt8(ascii: "]")
-                || mayBeEncoded && ValueForms.mayBeWrapped(text)
+                unsafe shape.isEnclosed || shape.hasName
+                || mayBeEncoded && (shape.isOpened || ValueForms.mayBeWrapped(text))
         }
         return mayExist
     }
@@ -126,7 +128,10 @@ import GrepvineDocuments
         }
         if let content = known[string] { return content }
         var content = decode(string)
-        if case .text = content { content = undecoded(string) }
+        switch content {
+        case .text, .malformed: if case .unread = undecoded(string) { content = .unread }
+        case .document, .reference, .unread: break
+        }
         known[string] = content
         return content
     }
@@ -139,19 +144,31 @@ import GrepvineDocuments
         func isContainer(_ text: [UInt8]) -> Bool {
             unsafe text.withUnsafeBytes { unsafe JSONNode($0)?.isContainer == true }
         }
-        let stored = string.text
+        func content(ofText text: [UInt8]) -> Content {
+            let shape = unsafe text.withUnsafeBytes { unsafe ContainerShape($0) }
+            return shape.isOpened ? .malformed(hasName: shape.hasName) : .text
+        }
+        var stored = string.text
+        if stored.first == 0xef,
+            let text = unsafe stored.withUnsafeBytes({ unsafe MarkedText($0) })
+        {
+            stored = text.bytes
+        }
         size += stored.count + Self.bytesPerString
         let limit = Self.maxBytes - size
         guard limit > 0 else { return .unread }
         if isContainer(stored) { return add(DocumentText(stored, .json), in: string) }
-        guard scope == .encoded else { return .text }
+        guard scope == .encoded else { return content(ofText: stored) }
         let value = unsafe stored.withUnsafeBytes {
             unsafe DecodedValue($0, limit: min(limit, DecodedValue.maxBytes))
         }
         size += value.size
         guard let text = value.documentText,
             isContainer(text.json) || isField(string) && !value.serializers.isEmpty
-        else { return value.problems.isEmpty && !value.exceedsTranscodingLimit ? .text : .unread }
+        else {
+            let isRead = value.problems.isEmpty && !value.exceedsTranscodingLimit
+            return isRead ? content(ofText: value.content ?? value.text) : .unread
+        }
         // A collection is probed as it is stored, without the escapes of its object.
         if isField(string) { isKnownAsEncoded = true }
         return isKnownAsEncoded ? add(text, in: string) : .unread
@@ -180,7 +197,7 @@ import GrepvineDocuments
         var isComplete = true
         func visit(_ string: JSONNode) {
             switch embedded.content(of: string) {
-            case .text, .reference(_?): break
+            case .text, .malformed, .reference(_?): break
             case .unread, .reference(nil): isComplete = false
             case .document(let document):
                 unsafe lines.append(raw: document.bytes)

@@ -47,12 +47,15 @@ final class JSONEvaluator {
     /// The patterns that were taken from the document; nil for an invalid one.
     private var regexes: [IRegexp.Source: IRegexp?] = [:]
 
-    /// Returns nil if the document is not valid JSON.
+    /// Returns nil if the document is not valid JSON. The JSON commands, which enter no string,
+    /// accept only standard numbers.
     init?(
         _ document: UnsafeRawBufferPointer, _ kind: DocumentKind,
         entering scope: EmbeddedDocuments.Scope
     ) {
-        guard let root = unsafe JSONNode(document) else { return nil }
+        guard let root = unsafe JSONNode(document, allowsNonFinite: scope != .none) else {
+            return nil
+        }
         self.root = root
         isFields = kind.isFields
         embedded = EmbeddedDocuments(in: root, kind, scope: scope)
@@ -151,6 +154,10 @@ final class JSONEvaluator {
             try charge(node.size)
             switch embedded.content(of: node, isPassing: segment.isDescendant) {
             case .text: return nil
+            case .malformed(let hasName):
+                // A descendant segment passes every string, and seeks only names.
+                if hasName || !segment.isDescendant { result.isPartial = true }
+                return nil
             case .document(let document): node = document
             case .reference(let target?):
                 guard let start else { return target }

@@ -41,8 +41,8 @@ package struct GrepOutcome: Hashable {
         }
         if case let count = summary.untestedValues, count > 0 {
             messages.append(
-                "not tested: \(count.counted("value")) that the JSON path could"
-                    + " not read as a document")
+                "not tested: \(count.counted("value")) that the JSON path or the negation could"
+                    + " not read in full")
         }
         if let note = Self.note(onUnrecognized: summary.unrecognizedValues) {
             messages.append(note)
