@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
@@ -425,9 +426,20 @@ struct DocumentScanner {
     private mutating func inspectKey(of record: RecordView) -> MatchedDocument? {
         work.scannedBytes += UInt64(record.keyLength)
         work.documents += 1
+        let candidate = MatchedDocument(record: record, lineCount: 1, forms: .plain)
+        // The name of a lease is matched when its hit is built.
+        if record.contentType == .system { return candidate }
         let id = matcher.id(of: record.key)
-        return matcher.hasMatch(in: id.bytes)
-            ? MatchedDocument(record: record, lineCount: 1, forms: .plain) : nil
+        return matcher.hasMatch(in: id.bytes) ? candidate : nil
+    }
+
+    /// Returns the key for the hit of a lock's record; nil unless the search covers its lease.
+    mutating func hitKey(ofLock record: RecordView) -> [UInt8]? {
+        guard let value = locator.original(of: record)?.value,
+            let name = LockRecord(Array(value))?.lease?.name,
+            name.withUnsafeBytes({ scope.selector.admits(name: $0) })
+        else { return nil }
+        return HiddenName.hitKey(ofLease: name, record: Array(record.key))
     }
 
     /// Returns whether the escapes of a string may matter, if it matches or has several lines.

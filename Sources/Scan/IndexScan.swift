@@ -53,7 +53,7 @@ struct IndexScan {
         let bounds = [prefix] + starts.compactMap { $0?.key.bytes }
         let first = bounds.max { $0.lexicographicallyPrecedes($1) } ?? []
         let keys = index.positions(withPrefix: prefix, from: first, in: segment)
-        guard task.hasCollections else { return [keys] }
+        guard task.hasCollections, !task.query.findsHiddenNames else { return [keys] }
         let hidden = index.positions(
             withPrefix: InternalKey.prefix, from: InternalKey.prefix, in: segment)
         return (task.query.requiresMatchingLine ? [hidden] : []) + [

@@ -55,7 +55,7 @@ final class SearchScope {
     func contains(_ record: RecordView) -> Bool {
         guard !record.isTombstone, partitions.contains(record.partition) else { return false }
         if let expiry = record.expiry, expiry <= time { return false }
-        return isUnfiltered ? !record.contentType.isHidden : passesFilters(record)
+        return isUnfiltered && !record.contentType.isHidden || passesFilters(record)
     }
 
     private func passesFilters(_ record: RecordView) -> Bool {

@@ -287,8 +287,16 @@ package struct SnapshotSearch {
             return scanner.searchCollection(record, for: task, wasScanned: false, into: &hits)
         }
         guard let value = scanner.text(of: record) else { return false }
-        return scanner.matcher.search(
-            value: value, forms: forms, key: record.key, version: record.version,
-            after: task.position(for: record), into: &hits)
+        let position = task.position(for: record)
+        func appendHit(key: UnsafeRawBufferPointer) -> Bool {
+            scanner.matcher.search(
+                value: value, forms: forms, key: key, version: record.version, after: position,
+                into: &hits)
+        }
+        guard record.contentType == .system, task.query.target == .keys else {
+            return appendHit(key: record.key)
+        }
+        guard let key = scanner.hitKey(ofLock: record) else { return false }
+        return key.withUnsafeBytes { appendHit(key: $0) }
     }
 }

@@ -484,9 +484,10 @@ extension LineMatcher {
             text, expansions, isProbe: isProbe, isKnownMatch: isKnownMatch, &finder)
     }
 
-    /// Returns the part of a stored key that a pattern with the target `keys` is matched against.
+    /// Returns the part of a hit's key that a pattern with the target `keys` is matched against.
     package func id(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        unsafe key.part(query.idStart(in: key.bytes)..<key.count)
+        let start = unsafe HiddenName.start(in: key) ?? query.idStart(in: key.bytes)
+        return unsafe key.part(start..<key.count)
     }
 
     /// Turns the lines of an ID into those of the key's name, which has the keyspace's prefix too.

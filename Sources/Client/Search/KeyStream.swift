@@ -23,7 +23,8 @@ struct KeyStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIteratorP
                 page = try await keyspace.client.observe(.keys) { [keyspace] in
                     let keys = try await pager.next(keyspace.operations)
                     try pager.gaps.throwIfIncomplete()
-                    return keys.compactMap(keyspace.id(of:))[...]
+                    let visible = keys.filter { HiddenName(hitKey: $0) == nil }
+                    return visible.compactMap(keyspace.id(of:))[...]
                 }
                 self.pager = pager
             }

@@ -1,11 +1,11 @@
 /// The keys that hold the tags of computed values (docs/design/client.md).
 ///
-/// They are read, cached and evicted like the keys of applications, but no listing, count, search or
-/// feed shows them, and only a `ComputeCommand` writes them. A caller needs the permissions of a
-/// key that has the tag's name.
+/// They are read, cached and evicted like the keys of applications, but only a search of key names
+/// shows them (`HiddenName`), and only a `ComputeCommand` writes them. A caller needs the
+/// permissions of a key that has the tag's name.
 package enum TagKey {
     /// No valid UTF-8 begins like this.
-    private static let prefix = [0xfe] + Array("grepvine:tag:".utf8)
+    static let prefix = [0xfe] + Array("grepvine:tag:".utf8)
 
     /// The time after which a tag expires, so that unused tags do not accumulate.
     package static let lifetime = Duration.seconds(30 * 86_400)

@@ -34,6 +34,7 @@ public struct GrepQuery: Hashable, Sendable {
         /// Only the stored bytes of values, as ripgrep would search them (`--raw`).
         case rawValues
         /// Key names (`--keys`), or in a keyspace their IDs. The query must have no JSON path.
+        /// Without a key prefix, a pattern also finds the names of tags and leases.
         case keys
         /// Nothing: the hits are the values that `GrepSummary.unreadableValues` would count
         /// (`--unreadable`). The pattern must be empty, and the output `keys`.

@@ -8,10 +8,12 @@ package struct DocumentSelector: Sendable {
     private let contentType: GrepvineContentType?
     private let notBefore: GrepvineTime?
     private let before: GrepvineTime?
+    private let findsHiddenNames: Bool
 
     package init(_ query: GrepQuery) {
         keys = KeySelector(query)
         scope = query.scope
+        findsHiddenNames = query.findsHiddenNames
         contentType = query.filter.contentType
         // The bounds of a time field can be tested only with the value.
         (notBefore, before) =
@@ -37,6 +39,12 @@ package struct DocumentSelector: Sendable {
     package func admits(
         key: UnsafeRawBufferPointer, contentType type: GrepvineContentType, written: GrepvineTime
     ) -> Bool {
+        if type.isHidden, findsHiddenNames {
+            guard admitsTimes(from: written, to: written) else { return false }
+            if type == .tag { return unsafe admits(name: TagKey.authorizedName(of: key)) }
+            // The name of a lease is in the value, and may be too short for a scope to judge.
+            return unsafe type == .system && scope == nil && InternalKey.isLock(Array(key))
+        }
         if type.isHidden {
             // `grepvine leases` asks for the type of system records, and gets only those of locks.
             guard contentType == .system, scope == nil, unsafe InternalKey.isLock(Array(key))
@@ -46,7 +54,13 @@ package struct DocumentSelector: Sendable {
             guard contentType == .anyCollection, type.isCollection else { return false }
         }
         guard admitsTimes(from: written, to: written) else { return false }
-        if let scope, unsafe !scope.contains(key.bytes) { return false }
-        return unsafe keys.admits(inPlace: key)
+        return unsafe admits(name: key)
+    }
+
+    /// Returns whether a key or a `HiddenName` passes the scope, the prefix and the globs.
+    @inline(__always)
+    package func admits(name: UnsafeRawBufferPointer) -> Bool {
+        if let scope, unsafe !scope.contains(name.bytes) { return false }
+        return unsafe keys.admits(inPlace: name)
     }
 }

@@ -1088,7 +1088,8 @@ extension ChangeStream {
     }
 
     private func enqueue(_ hits: HitList) {
-        for index in hits.indices {
+        // A feed does not follow tags and leases.
+        for index in hits.indices where HiddenName(hitKey: hits.key(at: index)) == nil {
             let candidate = FeedCandidate(PackedHit(index, of: hits), from: nil)
             if query.grep == nil { candidate.hit = nil }
             queue.append(.candidate(candidate))
