@@ -209,7 +209,9 @@ package struct JSONPathMatcher: Sendable {
         -> Bool
     {
         guard let comparison = state.comparison else { return true }
-        let isNumber = first &- UInt8(ascii: "0") < 10 || first == UInt8(ascii: "-") || first == UInt8(ascii: "I")
+        let isNumber =
+            first &- UInt8(ascii: "0") < 10 || first == UInt8(ascii: "-")
+            || first == UInt8(ascii: "I")
         guard state.type == (isNumber ? UInt8(ascii: "0") : first) else {
             return comparison == .notEqual
         }

@@ -135,7 +135,8 @@ package struct JSONReader {
         // The cursor does not escape.
         unsafe bytes.withUnsafeBytes { bytes in
             let text = unsafe UnsafeRawBufferPointer(rebasing: bytes[..<(part?.upperBound ?? end)])
-            var cursor = unsafe JSONCursor(text, at: part?.lowerBound ?? offset, allowsNonFinite: allowsNonFinite)
+            var cursor = unsafe JSONCursor(
+                text, at: part?.lowerBound ?? offset, allowsNonFinite: allowsNonFinite)
             return body(&cursor)
         }
     }

@@ -600,7 +600,8 @@ extension GrepQuery {
     /// Whether a value can pass the filter although a part of it is unreadable. That part may match
     /// an excluded pattern, or hold the member that should have prevented a deletion.
     package var admitsUnreadable: Bool {
-        !sparesUnread && filter.excluded.isEmpty && (filter.jsonPath == nil || !options.selectsWholeKeys)
+        !sparesUnread && filter.excluded.isEmpty
+            && (filter.jsonPath == nil || !options.selectsWholeKeys)
     }
 
     /// Returns the query that finds the lines of a required or excluded pattern.

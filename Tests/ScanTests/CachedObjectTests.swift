@@ -248,7 +248,8 @@ extension CachedObjectTests {
     func markedText(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let words = ["# note ", "order 7 ", "Zoë ", "𝄞 ", "\n", "\r\n", "иголка "]
-        let text = "# order\n" + (0..<200).map { _ in words.randomElement(using: &random)! }.joined()
+        let text =
+            "# order\n" + (0..<200).map { _ in words.randomElement(using: &random)! }.joined()
         let plain = Self.fixture(["k": Array(text.utf8)])
         let fixture = Self.fixture(Self.marked(text))
         for pattern in ["^# order$", "(?i)ZOË 𝄞", "^[^#]", "^$", #"\x{feff}|\x00"#, "иголка"] {
@@ -259,7 +260,9 @@ extension CachedObjectTests {
                 for isIndexed in [false, true] {
                     let snapshot = fixture.snapshot(withIndex: isIndexed)
                     let hits = try SearchFixture.run(query, snapshot).hits
-                    #expect(hits.map(\.lines) == Array(repeatElement(lines, count: 4).joined()), "\(query)")
+                    #expect(
+                        hits.map(\.lines) == Array(repeatElement(lines, count: 4).joined()),
+                        "\(query)")
                 }
             }
         }

@@ -8,7 +8,8 @@ struct JSONPayloadReader: ValueGraphReader, ~Copyable {
     mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID {
         guard
             var json = try? JSONReader(
-                bytes, maxDepth: ValueGraph.maxDepth, allowsLoneSurrogates: true, allowsNonFinite: true)
+                bytes, maxDepth: ValueGraph.maxDepth, allowsLoneSurrogates: true,
+                allowsNonFinite: true)
         else { throw .malformed }
         return try graph.add(readValue(&json))
     }

@@ -305,7 +305,9 @@ extension ValueGraph {
         guard digits.isText else { throw .malformed }
         try charge(digits.count)
         let bytes = unsafe bytes(of: digits)
-        guard let node = unsafe JSONNode(bytes, allowsNonFinite: false), node.isNumber, node.size == digits.count else {
+        guard let node = unsafe JSONNode(bytes, allowsNonFinite: false), node.isNumber,
+            node.size == digits.count
+        else {
             return .double(try required(Double(unsafe String(decoding: bytes, as: UTF8.self))))
         }
         var number = digits
