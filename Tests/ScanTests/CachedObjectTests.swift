@@ -315,7 +315,7 @@ extension CachedObjectTests {
 
     @Test("a negated pattern selects nothing that has binary data, and counts it")
     func negatedPatterns() throws {
-        let wide = Array("to ada@example.org".utf8).flatMap { [$0, 0] }
+        let wide: [UInt8] = "to ada@example.org".utf8.flatMap { byte -> [UInt8] in [byte, 0] }
         let late = Array(String(repeating: "text ", count: 1000).utf8) + wide
         let fixture = Self.fixture(
             [

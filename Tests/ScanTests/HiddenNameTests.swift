@@ -7,6 +7,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 @Suite("The names of tags and leases")

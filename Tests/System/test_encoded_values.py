@@ -109,7 +109,7 @@ def test_marked_elements_are_searched_and_stay_as_they_are(node):
         assert call(node.resp, "STRLEN", "m:string") == len(value)
         status, *_, problem = node.request(
             "PUT", "/v1/keys/json", value, {"content-type": "application/json"})
-        assert status == 400 and "byte order mark" in str(problem)
+        assert status == 422 and "byte order mark" in str(problem)
 
 
 @pytest.mark.parametrize("words", [["--not", "ada@"], ["-v", "ada@"]])
