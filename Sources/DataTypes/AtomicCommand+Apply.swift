@@ -33,6 +33,8 @@ extension AtomicCommand {
         let rules: PrefixRules
         /// The type that compiles paths. The JSON commands require it.
         let pathType: (any JSONLocator.Type)?
+        /// Runs the search of a job. Only a command that `isRetest` needs it.
+        package var tester: Retest.Tester?
 
         package init(
             now: GrepvineTime, microseconds: Int64 = 0, maxValueSize: Int,
@@ -70,6 +72,7 @@ extension AtomicCommand {
             .hidden(batchName, traits: .editsInPlace, batchHandler),
             .hidden(CollectionUpload.commandName, uploadHandler),
             chunkRewrite, fieldRemoval, blockingAttempt, putBack,
+            elementRemoval, keyRetest, elementRetest,
         ]
 
     /// Whether the command can modify the value. A write command may still turn out to change

@@ -55,6 +55,19 @@ struct CollectionReader {
         }
     }
 
+    /// Creates a reader of lines that are not in a snapshot.
+    init(_ key: GrepvineKey, _ type: GrepvineContentType, text: [UInt8]) {
+        self.key = key
+        self.type = type
+        version = .zero
+        layout = CollectionTextLayout(unchunked: text)
+        let lines = 1..<1 + layout.lineCount(ofPart: 0)
+        parts = [Part(lines: lines, offset: 0, chunk: nil, addedLines: [])]
+    }
+
+    /// Returns the name of the chunk that holds a part; empty if the collection's own record does.
+    func chunkName(_ index: Int) -> [UInt8] { layout.chunkNames(in: index..<index + 1).first ?? [] }
+
     /// Returns the encoded lines of a part, or nil if the snapshot lacks its chunk.
     mutating func text(_ index: Int, _ locator: inout RecordLocator) -> [UInt8]? {
         let chunk = parts[index].chunk.flatMap { locator.find($0) }.map { Array($0.value) }

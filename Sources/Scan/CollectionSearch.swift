@@ -4,7 +4,8 @@ import GrepvineSearch
 
 /// The search of one collection (docs/design/grep.md). Each element counts as one line, and matches
 /// if any of its own lines does. The filter tests a hash as a whole, and each element of another
-/// collection on its own (docs/design/documents.md).
+/// collection on its own (docs/design/documents.md). For a deletion or expiry, it also tests each
+/// field of a hash that holds many documents (docs/design/jobs.md).
 ///
 /// The search first selects the elements, and then collects them with their context. Both passes
 /// decode one chunk at a time.
@@ -15,8 +16,12 @@ struct CollectionSearch {
     )
 
     private(set) var reader: CollectionReader
-    private let query: GrepQuery
+    private var query: GrepQuery
     private let time: GrepvineTime
+    /// Whether the filter tests the collection as a whole.
+    private var isOneDocument: Bool
+    /// The selected elements, if the query is that of a change by content.
+    private var selection: DocumentSelection.Builder?
     /// The pagination position, if earlier pages returned part of this collection.
     private let position: GrepPosition?
     /// The line numbers of the selected elements, ascending. Filled only for `lines` output.
@@ -39,10 +44,15 @@ struct CollectionSearch {
     /// The least that the encoding adds to an element, except to the first few thousand.
     private static let lineOverhead = 7
 
+    /// - Parameter isExcerpt: Whether the reader has only some of a collection's many documents.
     init(
         _ reader: CollectionReader, _ query: GrepQuery, at time: GrepvineTime,
-        after position: GrepPosition? = nil
+        after position: GrepPosition? = nil, isExcerpt: Bool = false
     ) {
+        isOneDocument = reader.type == .hash && !isExcerpt
+        if query.options.selectsWholeKeys, query.selectsByContent {
+            selection = DocumentSelection.Builder(reader.type)
+        }
         self.reader = reader
         self.query = query
         self.time = time
@@ -61,7 +71,11 @@ struct CollectionSearch {
         into hits: inout HitList,
         count: (DocumentText?) -> Void = { _ in }
     ) -> Bool {
-        let limit = matcher.maxHits(after: position)
+        var limit = matcher.maxHits(after: position)
+        if selection != nil {
+            guard prepareSelection(&matcher, &locator) else { return false }
+            if !isOneDocument { limit = .max }
+        }
         let resumeLine = position?.line ?? 0
         for index in reader.parts.indices where hit.matchingLines < limit {
             let part = reader.parts[index]
@@ -69,7 +83,7 @@ struct CollectionSearch {
             let isRuledOut = part.chunk.map { candidates?.contains($0) == false } ?? false
             if isRuledOut, !mayMatch(part.addedLines, &matcher) { continue }
             guard let decoded = decode(index, &matcher, &locator) else { return false }
-            select(from: decoded, of: part, upTo: limit, &matcher, count)
+            select(from: decoded, ofPart: index, upTo: limit, &matcher, count)
             if selectedBytes > Self.maxSelectedBytes { break }
         }
         if query.output == .keysWithoutMatch {
@@ -89,8 +103,44 @@ struct CollectionSearch {
         guard hit.matchingLines > 0 || hit.encodings.isReported,
             selected.isEmpty || collectLines(&matcher, &locator), !matcher.isStopped
         else { return false }
+        if let selection, hit.matchingLines > 0 { block = selection.finish(&hit) }
         hits.append(reader.key, version: reader.version, hit, block: block)
         return true
+    }
+
+    /// Decides on the unit of a change. Returns false if a hash could not be read.
+    private mutating func prepareSelection(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    ) -> Bool {
+        if isOneDocument {
+            guard let holdsMany = hashHoldsMany(&matcher, &locator) else { return false }
+            isOneDocument = !holdsMany
+        }
+        // The documents without a match are now elements.
+        if !isOneDocument, query.output == .keysWithoutMatch {
+            query.output = .keys
+            query.options.inverted.toggle()
+        }
+        return true
+    }
+
+    /// Returns whether a hash has many fields, or only objects and arrays; nil if it is unreadable.
+    private mutating func hashHoldsMany(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    )
+        -> Bool?
+    {
+        var fields = 0
+        var hasOnlyContainers = true
+        for index in reader.parts.indices {
+            guard let decoded = decode(index, &matcher, &locator) else { return nil }
+            fields += decoded.elements.count
+            if fields > DocumentSelection.maxFieldsOfDocument { return true }
+            hasOnlyContainers =
+                hasOnlyContainers
+                && decoded.elements.allSatisfy { !matcher.pollStop() && decoded.mayBeContainer($0) }
+        }
+        return hasOnlyContainers
     }
 
     /// Returns false if none of some encoded lines can match.
@@ -131,10 +181,12 @@ struct CollectionSearch {
     }
 
     private mutating func select(
-        from decoded: DecodedElements, of part: CollectionReader.Part, upTo limit: Int,
+        from decoded: DecodedElements, ofPart index: Int, upTo limit: Int,
         _ matcher: inout LineMatcher,
         _ count: (DocumentText?) -> Void
     ) {
+        let part = reader.parts[index]
+        let chunk = selection == nil ? [] : reader.chunkName(index)
         let offsets = matcher.matchingLineOffsets(in: decoded.text)
         var next = 0
         for element in decoded.elements where hit.matchingLines < limit && !matcher.isStopped {
@@ -178,6 +230,7 @@ struct CollectionSearch {
             guard isSelected else { continue }
             hit.encodings.formUnion(encodings)
             hit.matchingLines += 1
+            if !isOneDocument { selection?.add(element, of: decoded, part: index, chunk: chunk) }
             if countsValues, reader.type != .hash { count(document(of: entry)) }
             if query.output == .lines {
                 selected.append(number)
@@ -240,24 +293,20 @@ struct CollectionSearch {
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator,
         _ count: (DocumentText?) -> Void
     ) -> Bool {
-        var passes: Bool?
-        if reader.type == .hash {
-            guard meetsConditions(&matcher, &locator) else { return false }
-            guard query.filter.jsonPath != nil || countsValues || !query.fields.isEmpty else {
-                return true
-            }
-            let document = documentOfHash(&matcher, &locator)
-            passes = matcher.testPath(on: document)
-            if passes == true, countsValues { count(document) }
-            if passes == true, !query.fields.isEmpty {
-                let object = object(of: document, &matcher)
-                hit.matchingLines = 1
-                selected = []
-                block = object.map(JSONProjection.block) ?? []
-                if object == nil { passes = nil }
-            }
-        } else {
-            passes = !query.options.selectsWholeKeys || allPass(&matcher, &locator) ? true : nil
+        guard isOneDocument else { return true }
+        guard meetsConditions(&matcher, &locator) else { return false }
+        guard query.filter.jsonPath != nil || countsValues || !query.fields.isEmpty else {
+            return true
+        }
+        let document = documentOfHash(&matcher, &locator)
+        var passes = matcher.testPath(on: document)
+        if passes == true, countsValues { count(document) }
+        if passes == true, !query.fields.isEmpty {
+            let object = object(of: document, &matcher)
+            hit.matchingLines = 1
+            selected = []
+            block = object.map(JSONProjection.block) ?? []
+            if object == nil { passes = nil }
         }
         if passes == nil { hit.encodings.insert(.untested) }
         return passes == true
@@ -267,18 +316,6 @@ struct CollectionSearch {
     private func object(of document: DocumentText?, _ matcher: inout LineMatcher) -> [UInt8]? {
         guard let document else { return nil }
         return document.json.withUnsafeBytes { matcher.projection?.object(of: $0, document.kind) }
-    }
-
-    private mutating func allPass(_ matcher: inout LineMatcher, _ locator: inout RecordLocator)
-        -> Bool
-    {
-        for index in reader.parts.indices {
-            guard let decoded = decode(index, &matcher, &locator) else { return false }
-            for element in decoded.elements {
-                guard passes(entry(element, of: decoded), &matcher) == true else { return false }
-            }
-        }
-        return true
     }
 
     /// Returns nil if the hash is too large, or could not be read to its end.
@@ -319,12 +356,26 @@ struct CollectionSearch {
 
     private func passesConditions(_ entry: Entry, _ matcher: inout LineMatcher) -> Bool? {
         if entry.value?.exceedsTranscodingLimit == true, query.testsAbsence { return nil }
-        guard reader.type != .hash, query.filter.examinesContent else { return true }
+        guard !isOneDocument, query.filter.examinesContent else { return true }
         let isMet =
             entry.value.map { !matcher.pollStop() && matcher.meetsConditions(decoded: $0) }
             ?? entry.part.withBytes(of: entry.element) { matcher.meetsConditions($0) }
         guard isMet, query.filter.jsonPath != nil else { return isMet }
-        return matcher.testPath(on: document(of: entry))
+        guard reader.type == .hash else { return matcher.testPath(on: document(of: entry)) }
+        return testPath(onField: entry, &matcher)
+    }
+
+    /// Tests one of the many documents of a hash. A path may start at the field's value, or at the
+    /// hash as in a search. The reading in which it finds its members decides, which is the one whose
+    /// result differs from that for an empty object.
+    private func testPath(onField entry: Entry, _ matcher: inout LineMatcher) -> Bool? {
+        let field = DocumentText(FieldObject([entry.element], of: entry.part).json, .fields)
+        let results = [field, entry.part.document(ofField: entry.element)].map {
+            matcher.testPath(on: $0)
+        }
+        let absent = matcher.testPath(on: DocumentText(Array("{}".utf8), .json))
+        if let absent, results.contains(!absent) { return !absent }
+        return results[0] == results[1] ? results[0] : nil
     }
 
     private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {
@@ -444,5 +495,35 @@ extension [UInt8] {
             if byte == 10 { line += #"\n"#.utf8 } else { line.append(byte) }
         }
         return line
+    }
+}
+
+extension DecodedElements {
+    private func withValue<Result>(
+        ofField element: Element, _ body: (UnsafeRawBufferPointer) -> Result
+    )
+        -> Result
+    {
+        let value = columns(of: element).dropFirst().first ?? 0..<0
+        return withBytes(of: element) { body(UnsafeRawBufferPointer(rebasing: $0[value])) }
+    }
+
+    /// Returns the document in the value of a hash field.
+    fileprivate func document(ofField element: Element) -> DocumentText? {
+        withValue(ofField: element) { value in
+            ValueForms(of: value) == .encoded
+                ? DecodedValue(value).documentText : DocumentText(Array(value), .json)
+        }
+    }
+
+    /// Returns whether the value of a hash field is an object or an array in any encoding. So may
+    /// one that is unreadable, and taking it for a scalar would delete the other fields.
+    fileprivate func mayBeContainer(_ element: Element) -> Bool {
+        withValue(ofField: element) { value in
+            guard ValueForms(of: value) == .encoded else { return JSONFilter.resemblesJSON(value) }
+            let decoded = DecodedValue(value)
+            return !decoded.failures.isEmpty || decoded.exceedsTranscodingLimit
+                || decoded.content?.withUnsafeBytes(JSONFilter.resemblesJSON) == true
+        }
     }
 }

@@ -47,8 +47,23 @@ extension ClusterTests {
 
                 _ = try cluster.redis(0).call("RPUSH", "queue", "hay", "straw")
                 let preview = try await tool("grep hay --delete --dry-run")
-                #expect(preview.hasPrefix("41 documents match, including 1 whole collection"))
-                #expect(preview.contains("\n  queue (collection)\n  key60\n"))
+                #expect(preview.hasPrefix("41 documents match;"))
+                for flag in ["--dry-run", "--yes"] {
+                    let expiry = try await tool("grep straw --expire 1h \(flag)", exits: 3)
+                    #expect(expiry.contains("key queue: it holds many documents"))
+                }
+                let named = try await tool("grep queue --keys --delete --dry-run")
+                #expect(named.hasPrefix("1 document matches, including 1 whole collection"))
+                let element = try await tool("grep straw --delete --dry-run")
+                #expect(element.contains("\n  queue (1 element)\n"))
+                // A long list takes a further search, which selects the patterns to count.
+                for (flags, count) in [("-F", 1), ("-Fi", 20), ("-i", 20)] {
+                    let others = (0..<count).map { "-e other\($0)" }.joined(separator: " ")
+                    let list = try await tool(
+                        "grep \(flags) -e straw -e hay \(others) --delete --dry-run")
+                    #expect(list.contains("`hay` selects the most: 41 documents"))
+                }
+                _ = try cluster.redis(0).call("DEL", "queue")
 
                 let started = try await tool("grep hay --expire 1h --yes --no-wait")
                 let id = try #require(started.split(separator: "\n").last)

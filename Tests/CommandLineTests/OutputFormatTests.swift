@@ -22,7 +22,8 @@ struct OutputFormatTests {
             ).progress
         }
         let counts = "161 of 450 documents deleted, 2 changed meanwhile, "
-        #expect(progress == [counts + "287 gone or rewritten", counts + "0 of 1 part done"])
+        let expected = ["287 gone or no longer matching", "0 of 1 part done"]
+        #expect(progress == expected.map { counts + $0 })
     }
 
     private let member = {

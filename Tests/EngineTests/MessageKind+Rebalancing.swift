@@ -97,9 +97,7 @@ extension MessageKind {
         ) { KeyEventsMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "jobNotice",
-            samples: [[], [.init(version: promise.promised, original: .zero)]].map {
-                JobNotice(rewrites: $0).encoded()
-            }
+            samples: [JobNotice(id: "j").encoded()]
         ) { JobNotice(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "registerReply",

@@ -221,9 +221,9 @@ struct CollectionSearchTests {
     }
 
     @Test(
-        "conditions select elements, and a job only collections of which they select all",
+        "conditions select elements, for a search and for a job",
         arguments: ["list", "set", "zset", "stream"], [1, 60])
-    func wholeKeys(_ type: String, count: Int) throws {
+    func conditionsOnElements(_ type: String, count: Int) throws {
         let errors = (0..<count).map { #"{"text":"ERROR \#($0)"}"# }
         let fixture = Self.fixture(
             Self.store(errors, as: type, key: "all")
@@ -236,7 +236,7 @@ struct CollectionSearchTests {
             #expect(try Self.lines(query, fixture).count == 2 * count)
             query.pattern = "ERROR 0"
             let hits = try Self.hits(GrepJob(query, .delete).searchQuery, fixture)
-            #expect(hits.map(\.matchingLines) == [1, 0] && hits.last?.encodings == .untested)
+            #expect(hits.map(\.selectedElements) == [1, 1])
         }
     }
 

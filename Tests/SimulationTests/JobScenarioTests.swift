@@ -29,7 +29,7 @@ struct JobScenarioTests {
     }
 
     @Test(
-        "it removes all that matched and nothing newer, across a full restart, a crash and a join",
+        "it removes all that matches and nothing else, across a full restart, a crash and a join",
         arguments: roundSeeds)
     func deletion(seed: UInt64) throws {
         let scenario = try JobScenario(seed: seed)
@@ -38,7 +38,7 @@ struct JobScenarioTests {
         try scenario.write(keys[..<250], "needle")
         try scenario.write(keys[250...], "hay")
         try scenario.createJob()
-        try scenario.write(keys[..<20], "needle again")
+        try scenario.write(keys[..<20], "hay")
 
         try scenario.wait("a part is done") { scenario.job?.doneParts ?? 0 > 0 }
         for machine in simulator.machinesInService { simulator.crash(machine.index) }
@@ -145,7 +145,7 @@ private final class JobScenario {
     }
 
     /// Crashes a node during the round of one of its own deletions, and returns the index of its
-    /// machine. If a peer holds the round's promise, the document is rewritten.
+    /// machine. If a peer holds the round's promise, the document gets a new version.
     func crashWorkerDuringPaxos() throws -> Int {
         func hasRound(_ machine: SimulatedMachine) -> Bool {
             guard let node = machine.process?.node, node.atomicCommands.proposer.count > 0 else {

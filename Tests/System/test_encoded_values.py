@@ -64,9 +64,10 @@ def test_an_unreadable_value_is_reported_and_does_not_stop_a_deletion(node):
 
     code, output = node.run("grep", "Zoë", "--delete", "--yes")
     assert code == 3 and "archive" in output
-    assert node.require("keys", "--consistency", "quorum").split() == ["archive", "visits:Zoë"]
+    assert node.require("keys").split() == ["archive", "list", "visits:Zoë"]
+    assert call(node.resp, "LRANGE", "list", 0, -1) == [b"first"]
     node.require("grep", "Zoë", "--keys", "--delete", "--yes")
-    assert node.require("keys", "--consistency", "quorum").split() == ["archive"]
+    assert node.require("keys", "--consistency", "quorum").split() == ["archive", "list"]
 
 
 def test_names_and_unreadable_values_outside_a_users_keys_stay_hidden(node):

@@ -59,7 +59,7 @@ def show(node, job):
     return json.loads(body) if status == 200 else {"applied": 0, "state": "unknown"}
 
 
-def test_a_deletion_survives_a_kill_and_spares_later_writes(cluster, keys, spawn):
+def test_a_deletion_survives_a_kill_and_spares_values_that_no_longer_match(cluster, keys, spawn):
     first, second, victim = cluster.members
     targets, written, uncertain = random.sample(keys[::2], len(keys) // 10), {}, set()
 
@@ -85,9 +85,9 @@ def test_a_deletion_survives_a_kill_and_spares_later_writes(cluster, keys, spawn
     cluster.await_healthy()
     assert not matching(second, "needle-x")
     assert matching(second, "hay-x") == set(keys[1::2])
-    for value in "needle-new", "hay-new":
-        assert matching(second, value) - uncertain == written[value]
-    assert 0 < json.load(command.process.stdout)["applied"] <= count
+    assert matching(second, "hay-new") - uncertain == written["hay-new"]
+    assert matching(second, "needle-new") - uncertain < written["needle-new"]
+    assert 0 < json.load(command.process.stdout)["applied"] <= count + len(written["needle-new"])
 
 
 def test_an_expiry_job_survives_its_command_and_a_restart_of_all_nodes(cluster, keys, spawn):
@@ -106,3 +106,25 @@ def test_an_expiry_job_survives_its_command_and_a_restart_of_all_nodes(cluster, 
         for batch in batches(keys[1::2]):
             seconds = connection.pipeline([("TTL", key) for key in batch])
             assert 80_000 < min(seconds) <= max(seconds) < 90_000
+
+
+def test_documents_go_while_clients_write_them_without_a_pause(new_cluster):
+    first, second, _ = new_cluster().start(3)
+    visit = """
+        if redis.call('EXISTS', KEYS[1]) == 1 then redis.call('HINCRBY', KEYS[1], 'visits', 1) end"""
+    with Connection(second.resp) as connection:
+        connection.pipeline([("SET", "text", "ada 0"), ("SET", "sliding", "ada"),
+                             ("HSET", "session", "name", "ada"), ("ZADD", "ranks", 0, "ada", 0, "bob"),
+                             ("RPUSH", "queue", "bob", "ada", "eve")])
+
+        def write():
+            connection.pipeline([
+                ("SET", "text", f"ada {random.random()}", "XX"), ("EXPIRE", "sliding", 600),
+                ("EVAL", visit, 1, "session"), ("ZADD", "ranks", "XX", "INCR", 1, "ada"),
+                ("LMOVE", "queue", "queue", "LEFT", "RIGHT")])
+
+        with repeating(write):
+            assert "5 of 5 documents deleted" in first.require("grep", "ada", "--delete", "--yes")
+        assert connection.call("EXISTS", "text", "sliding", "session") == 0
+        assert connection.call("ZRANGE", "ranks", 0, -1) == [b"bob"]
+        assert sorted(connection.call("LRANGE", "queue", 0, -1)) == [b"bob", b"eve"]

@@ -61,18 +61,20 @@ extension GrepvineKeyspace {
         ValueStream(self, confined(query))
     }
 
-    /// Deletes all keys that match a query, like `grepvine grep --delete`.
+    /// Deletes all documents that match a query, like `grepvine grep --delete`. A collection that
+    /// holds many documents, such as a list, loses only the elements that match.
     ///
     /// The nodes do the work as a job, and the call waits for it whatever the timeout. Cancellation
-    /// cancels the job. A key that is written after the call has begun stays. See <doc:Grep>.
+    /// cancels the job. A document that is being written is deleted too. See <doc:Grep>.
     ///
     /// Like ``grep(_:)``, it covers every key with the keyspace's prefix, even one that is no `ID`.
     ///
     /// - Parameter query: The search, without limits, a cursor or an empty alternative. An empty
     ///   pattern needs another condition in the query, such as a key prefix or a JSON path.
-    /// - Returns: The number of deleted keys.
+    /// - Returns: The number of deleted documents.
     /// - Throws: `badRequest` for an unsuitable query. If an error's `isDefinite` is false, some
-    ///   keys may have been deleted, and `badValue` means that the search could not read some values.
+    ///   documents may have been deleted and others may remain. `permissionDenied` and `conflict`
+    ///   then name keys that keep a match, and `badValue` means that some values were unreadable.
     @discardableResult
     public func delete(matching query: GrepQuery) async throws -> Int {
         // The nodes would take the keyspace's prefix for a condition.
@@ -172,6 +174,13 @@ extension GrepvineClient {
             } catch let failure as GrepvineError where !failure.isDefinite {
                 throw failure.with(.partial)
             }
+            let untested = job.counts.untested
+            let unrecognized = job.counts.unrecognized
+            if untested + unrecognized > 0 {
+                instruments?.log(
+                    .warning, "deletion-skipped-values",
+                    ["untested": "\(untested)", "unrecognized": "\(unrecognized)"])
+            }
             if let failure = job.shortfall { throw failure }
             return job.counts.applied
         }
@@ -207,8 +216,12 @@ extension Job {
             code = .unavailable
             cause = "job \(id) has ended as \(state.rawValue)\(detail)"
         } else if counts.rejected > 0 {
-            code = .permissionDenied
-            cause = "\(counts.rejected.counted("key")) could not be deleted"
+            let left = errors.filter(\.namesKey)
+            let isDenied = left.contains { $0.code == GrepvineError.Code.permissionDenied.rawValue }
+            code = isDenied ? .permissionDenied : .conflict
+            cause =
+                (["\(counts.rejected.counted("key")) could not be deleted"] + left.map(\.message))
+                .joined(separator: "; ")
         } else if counts.unreadable > 0 {
             code = .badValue
             cause = "\(counts.unreadable.counted("value")) could not be searched"

@@ -331,11 +331,14 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// Replaces the named chunk and its patch by a new chunk. Returns false if there is none.
     mutating func rewriteChunk(_ name: [UInt8], _ cache: ChunkCache?) throws(CommandFailure) -> Bool
     {
-        guard let index = chunks.indices.first(where: { origin($0) == name }) else { return false }
+        guard let index = index(ofChunk: name) else { return false }
         try open(index, cache)
         unstored[chunks[index].slot].patch = nil
         return true
     }
+
+    /// Returns the position of the named chunk, or of the unstored one that replaces it.
+    func index(ofChunk name: [UInt8]) -> Int? { chunks.indices.first { origin($0) == name } }
 
     private func origin(_ index: Int) -> [UInt8]? {
         isNew(index) ? unstored[chunks[index].slot].origin : name(index)

@@ -59,6 +59,7 @@ extension CommandDefinition {
         (["xadd"], .addEntry),
         (["xack", "xclaim", "xautoclaim"], .always([])),
         ([AtomicCommand.fieldRemoval.name], .ifEffective("hexpired")),
+        ([ElementRemoval.listRemoval.name], .ifEffective("lrem")),
         ([CollectionUpload.commandName], .always(["restore"])),
         ([ComputeCommand.fillName], .fill),
     ])

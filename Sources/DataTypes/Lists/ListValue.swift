@@ -168,6 +168,29 @@ struct ListValue: Sendable {
         }
     }
 
+    /// Removes the selected elements of one chunk. If the list has no chunk of that name, pushes or
+    /// pops may have moved its elements, so the root and the chunks beside it take its place.
+    mutating func removeElements(near name: [UInt8], where isSelected: ([UInt8]) -> Bool)
+        throws(CommandFailure)
+    {
+        let count = index.chunks.count
+        let chunks =
+            index.index(ofChunk: name).map { [$0] }
+            ?? (0..<count).filter { $0 < 2 || $0 >= count - 2 || index.isNew($0) }
+        try index.prepare(chunks, context.chunks)
+        for chunk in chunks.reversed() {
+            let text = try index.text(chunk, context.chunks)
+            var kept: [UInt8] = []
+            for line in Codec.lineRanges(in: text) where !isSelected(Codec.element(text[line]).name)
+            {
+                kept += text[line]
+            }
+            guard kept.count < text.count else { continue }
+            index.set(chunk, to: kept)
+            isModified = true
+        }
+    }
+
     /// Removes the elements outside a range.
     mutating func trim(to indexes: Range<Int>) throws(CommandFailure) {
         var loaded = LoadedChunks(context.chunks)

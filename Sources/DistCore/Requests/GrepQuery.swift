@@ -16,8 +16,8 @@ public struct GrepQuery: Hashable, Sendable {
         /// Returns each line in the decoded spelling that has its matches, so that the ranges hold
         /// decoded text (`-o`). A line of JSON may then be invalid.
         public var decodesMatches = false
-        /// Selects a collection only if all of its elements pass the filter, because the caller
-        /// will delete or expire them all.
+        /// Selects the documents that a deletion or expiry changes, and names those of a collection
+        /// that holds many in its hit.
         package var selectsWholeKeys = false
         /// Searches each partition on all reachable owners and merges their hits, so that a key is
         /// found even if one owner has not received it yet.

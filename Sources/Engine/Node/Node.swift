@@ -345,9 +345,6 @@ package final class Node {
             deliver(outcome, in: partition, for: purpose)
         case .acceptLost(let queue): atomicCommands.proposer.recordLostAttempt(of: queue, context)
         case .transactionWriteLost(let id): transactions.recordLostAttempt(of: id, context)
-        case .rewritten(let version, let original):
-            let rewrite = RewriteTable.Rewrite(version: version, original: original)
-            jobs.announce(rewrite, context, replica)
         case .attempt where context.slice.isOver: context.postpone(event)
         case .attempt(let transaction, let id):
             transactions.run(transaction, id, context, replica)

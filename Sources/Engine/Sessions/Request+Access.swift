@@ -101,6 +101,7 @@ extension AtomicCommand {
     /// for any other: a script or a transaction could reach further keys.
     fileprivate func operation(on key: GrepvineKey) -> Operation? {
         if isCollectionRead { return Operation(.get, key, .read) }
+        if isElementRemoval { return Operation(.delete, key, .readWrite) }
         if let definition, definition.traits.contains(.clientRequest) {
             return Operation(definition.access.rule, key, definition.isWrite ? .readWrite : .read)
         }

@@ -271,9 +271,6 @@ package struct Proposer: ~Copyable {
             queue.needsPromise = true
             return requeueRound(of: queue, context)
         }
-        if !result.hasChanged, result.after != nil {
-            context.emit(.rewritten(version: ballot, original: result.version))
-        }
         writeResult(result, of: queue, under: ballot, context, replica)
     }
 
@@ -554,6 +551,9 @@ package struct Proposer: ~Copyable {
             commandContext.microseconds = context.nextMicroseconds()
             if command.hasVersionCondition, hasChanged || value != before {
                 commandContext.version = nil
+            }
+            if command.isRetest {
+                commandContext.tester = { [tester = context.jobTester] in tester.verdict(on: $0) }
             }
             var isDelete = false
             if command.isScript {

@@ -84,8 +84,6 @@ package enum ComponentEvent {
     case acceptLost(CommandQueue)
     /// The same for a write of a transaction.
     case transactionWriteLost(TransactionID)
-    /// A key is about to get a new version without a change of its value.
-    indirect case rewritten(version: GrepvineVersion, original: GrepvineVersion)
     /// Requests one run of a blocking command.
     indirect case attempt(Transaction, RequestID)
     /// One run of a blocking command has ended.

@@ -91,6 +91,7 @@ package final class NodeContext {
 
     /// The interpreter of this node's scripts; nil if scripting is off.
     package let scriptEngine: (any ScriptEngine)?
+    package let jobTester = JobTester()
 
     private var lastID: UInt64
 

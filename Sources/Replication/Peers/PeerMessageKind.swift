@@ -130,7 +130,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Requests one of the reports that make up the status of a member.
     case statusQuery = 110
     case statusReply = 111
-    /// Announces an unfinished job, and the keys that were rewritten unchanged while it runs.
+    /// Announces an unfinished job.
     case jobNotice = 112
     /// Batches of Paxos phases 1 and 2. The replies are `versionBatchReply` and `writeBatchReply`.
     case prepareBatch = 113

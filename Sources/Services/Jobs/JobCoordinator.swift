@@ -48,9 +48,6 @@ package struct JobCoordinator {
     var attempt: PartAttempt?
     var compaction: CompactionAttempt?
     private var isClaiming = false
-    var rewrites = RewriteTable()
-    /// The time by which a node that has started knows of unfinished jobs; nil before its first tick.
-    private var startupEnd: Instant?
     /// Whether clients have sent requests since the previous periodic check.
     private var isYielding = false
     private var clientRequestsAtLastTick: UInt64 = 0
@@ -210,6 +207,14 @@ extension JobCoordinator {
                     try job.requireImport()
                     return job.record(progress, transition, under: lease, now: now) ? lease : nil
                 }, then: reply)
+        case .plan(let specification):
+            try Self.validate(specification, id: "plan", restarts: false)
+            let owner = try sender.owner(of: specification)
+            guard context.requireClusterTime(requestID) else { return }
+            try fixCutoff(of: specification, context) { specification, jobs in
+                let job = Job(id: "plan", specification, owner: owner, now: context.now.wall)
+                reply(.success(JobReport(jobs: [job], time: context.now.wall)), &jobs)
+            }
         case .cutoff:
             guard context.requireClusterTime(requestID) else { return }
             chooseCutoff(context) { cutoff, jobs in
@@ -356,7 +361,9 @@ extension JobCoordinator {
         of specification: JobSpecification, _ context: NodeContext,
         then resume: @escaping (JobSpecification, inout JobCoordinator) -> Void
     ) throws(GrepvineError) {
-        guard case .grep(let work) = specification else { return resume(specification, &self) }
+        guard case .grep(let work) = specification, work.needsCutoff || work.cutoff != nil else {
+            return resume(specification, &self)
+        }
         if let cutoff = work.cutoff {
             guard cutoff <= latestPossibleTimestamp(context) else {
                 throw .notApplied(
@@ -588,7 +595,6 @@ extension JobCoordinator {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         isYielding = context.metrics.requests != clientRequestsAtLastTick
         clientRequestsAtLastTick = context.metrics.requests
-        startupEnd = startupEnd ?? context.operationDeadline
         guard let version = replica.store.find(JobIndex.key)?.version,
             version != seenIndexVersion
         else { return }
@@ -602,24 +608,11 @@ extension JobCoordinator {
 
     /// Sends a newly connected peer what it may have missed about unfinished jobs.
     package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
-        guard !unfinished.isEmpty || !rewrites.all.isEmpty else { return }
-        _ = context.send(JobNotice(rewrites: rewrites.all), 0, to: peer)
-    }
-
-    /// Notifies all nodes that a key was given a new version without a change of its value.
-    package mutating func announce(
-        _ rewrite: RewriteTable.Rewrite, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        // A node that has restarted ends the promises in its log before it learns of the jobs.
-        let isStarting = replica.isPersistent && context.now.instant < startupEnd ?? .distantFuture
-        guard isActive || isStarting else { return }
-        let notice = JobNotice(rewrites: [rewrites.insert(rewrite)])
-        broadcast(notice, context)
+        if let id = unfinished.last { _ = context.send(JobNotice(id: id), 0, to: peer) }
     }
 
     package mutating func handle(_ notice: JobNotice, _ context: NodeContext) {
-        for rewrite in notice.rewrites { rewrites.insert(rewrite) }
-        if notice.rewrites.isEmpty || !isActive { pollSoon(context) }
+        if !unfinished.contains(notice.id) { pollSoon(context) }
     }
 
     /// Reads the unfinished jobs, and claims a part if this node has none.
@@ -663,8 +656,8 @@ extension JobCoordinator {
 
     private mutating func review(_ listed: [(id: String, job: Job?)], _ context: NodeContext) {
         let running = listed.compactMap(\.job).filter { !$0.isFinished }
-        if running.contains(where: { !unfinished.contains($0.id) }) {
-            broadcast(JobNotice(rewrites: []), context)
+        if let job = running.last(where: { !unfinished.contains($0.id) }) {
+            broadcast(JobNotice(id: job.id), context)
         }
         unfinished = running.map(\.id)
         waitingParts = running.reduce(0) { $0 + $1.waitingParts(at: context.now.wall) }
@@ -679,7 +672,7 @@ extension JobCoordinator {
             claimPart(of: job.id, context)
         }
         guard !listed.isEmpty else {
-            rewrites = RewriteTable()
+            context.jobTester.reset()
             return endPoll(next: nil, context)
         }
         // Imports are polled only for the metric.
@@ -767,6 +760,7 @@ extension JobCoordinator {
     /// Requests more hits, and reports when that is due.
     package mutating func endStep(_ context: NodeContext) {
         guard var attempt = self.attempt.take() else { return }
+        attempt.continueSweep(now: context.now.wall)
         if attempt.ending == nil { fetchHits(for: &attempt, context) }
         if !attempt.isReporting, attempt.outcome != nil || attempt.nextReport <= context.now.instant
         {
@@ -780,46 +774,16 @@ extension JobCoordinator {
 
     /// Issues the command for the next hit. Returns false if there is none, or the window is full.
     package mutating func issueCommand(_ context: NodeContext) -> Bool {
-        guard var attempt = self.attempt.take() else { return false }
-        defer { self.attempt = attempt }
         let window = isYielding ? Self.jobWindow.yielding : Self.jobWindow.idle
-        guard attempt.ending == nil, attempt.inFlight < window,
-            let (key, version) = attempt.queue.popFirst()
+        guard let lease = attempt?.lease,
+            let (change, command) = attempt?.takeCommand(window: window)
         else { return false }
-        let lease = attempt.lease
-        attempt.inFlight += 1
-        issue(.atomic(key, attempt.command(ifVersion: version))) { response, jobs in
-            jobs.handle(response, toChangeOf: key, version, under: lease, context)
+        issue(.atomic(change.key, command)) { response, jobs in
+            guard jobs.attempt?.lease == lease else { return }
+            jobs.attempt?.receive(response, to: change)
+            jobs.scheduleAttempt(context)
         }
         return true
-    }
-
-    private mutating func handle(
-        _ response: Response, toChangeOf key: GrepvineKey, _ matched: GrepvineVersion,
-        under lease: JobLease,
-        _ context: NodeContext
-    ) {
-        guard attempt?.lease == lease else { return }
-        attempt?.inFlight -= 1
-        scheduleAttempt(context)
-        switch response {
-        case .atomic(.array(let replies), _) where replies == [.integer(1)]:
-            attempt?.counts.applied += 1
-        case .atomic(.null, let current)
-        where current != matched
-            && rewrites.original(of: current) == rewrites.original(of: matched):
-            attempt?.queue.append((key, current))
-        // The document has been changed or deleted, or has expired.
-        case .atomic(.null, _), .atomic(.array([.integer(0)]), _):
-            attempt?.counts.skipped += 1
-        case .failure(let failure): attempt?.fail(failure)
-        case .atomic(.error(let text, _), _): attempt?.fail(.notApplied(.badRequest, text))
-        case .atomic(.array(let replies), _):
-            guard case .error(let text, _)? = replies.first else { fallthrough }
-            attempt?.fail(.notApplied(.badRequest, text))
-        default:
-            attempt?.fail(.notApplied(.badRequest, "unexpected reply for the key \(key)"))
-        }
     }
 
     private mutating func fetchHits(for attempt: inout PartAttempt, _ context: NodeContext) {
@@ -832,9 +796,8 @@ extension JobCoordinator {
         attempt.searchRequest = issue(request, timeout: .seconds(600)) { response, jobs in
             guard jobs.attempt?.lease == lease else { return }
             jobs.scheduleAttempt(context)
-            let rewrites = jobs.rewrites
             if case .hits(let batch) = response {
-                jobs.attempt?.receive(batch, rewrites)
+                jobs.attempt?.receive(batch)
             } else if case .failure(let failure) = response {
                 jobs.attempt?.fail(failure)
                 jobs.attempt?.end(with: .release)
@@ -851,10 +814,18 @@ extension JobCoordinator {
         attempt.isReporting = true
         attempt.nextReport = start + PartAttempt.reportInterval
         if transition != .checkpoint { attempt.end(with: transition) }
+        let needsSweep = transition == .complete && attempt.sweep == nil
         changeJob(lease.job, for: nil, context) { job, now in
-            job.record(progress, transition, under: lease, now: now) ? lease : nil
+            // The last part stays claimed for the sweep, which is thus repeated after a failure.
+            let sweeps = needsSweep && job.doneParts == job.parts.count - 1
+            return job.record(progress, sweeps ? .checkpoint : transition, under: lease, now: now)
+                ? lease : nil
         } then: { result, jobs in
-            guard transition == .checkpoint else { return jobs.finishAttempt(context) }
+            if needsSweep, let report = try? result.get(), report.lease != nil {
+                jobs.attempt?.beginSweep(of: report.jobs[0], now: report.time)
+            } else if transition != .checkpoint {
+                return jobs.finishAttempt(context)
+            }
             jobs.attempt?.isReporting = false
             jobs.scheduleAttempt(context)
             switch result {

@@ -20,14 +20,14 @@ extension Command {
                 + " Of a"
                 + " binary line, the text around each match is printed, with hexadecimal escapes.",
             "With --delete or --expire, counts the matching documents at QUORUM, asks, and"
-                + " starts a job that changes them. Documents written after the count began are"
-                + " left alone. Interrupting the command does not stop the job; see `grepvine"
-                + " jobs`.",
+                + " starts a job that changes them. A collection that holds many documents, such as"
+                + " a list, loses only the elements that match. Interrupting the command does not"
+                + " stop the job; see `grepvine jobs`.",
             "The exit code is then 0 if the job has completed, or has started with"
                 + " --no-wait; 1 if nothing matches; and 2 after an error or an answer other than"
                 + " yes. It is 3 if matches may remain: the count was incomplete, values were"
-                + " unreadable, or the job was cancelled, has failed or found documents that the"
-                + " user may not change.",
+                + " unreadable, or the job was cancelled, has failed or left a key, which the"
+                + " command names with the reason.",
             "With --follow, prints the existing matches and then the matches of each"
                 + " document that is written, until Ctrl-C, --limit, --timeout or --once ends it."
                 + " The exit code is 0 if a document matched and 1 if none did, also after Ctrl-C."
@@ -40,7 +40,7 @@ extension Command {
         if let follow = try GrepFollow.run(of: invocation, request) {
             return try await invocation.cluster.use(follow.run)
         }
-        if let change = try GrepChange(invocation, request.query) {
+        if let change = try GrepChange(invocation, request) {
             return try await invocation.cluster.use(change.run)
         }
         let run = GrepRun(request: request, console: invocation.console)

@@ -10,6 +10,8 @@ struct GrepCommandOptions {
     let isQuiet: Bool
     /// The time limit for the entire search; nil to continue while it makes progress.
     let timeout: Duration?
+    /// The patterns that the query joins; empty if it has only one.
+    private(set) var listedPatterns: [ListedPattern] = []
 
     /// The flags that apply only to a search that returns hits.
     private static let hitFlags: [Setting] = [
@@ -149,6 +151,11 @@ struct GrepCommandOptions {
             return flags + expression([text])
         }
         query.pattern = expression(patterns)
+        if patterns.count > 1 {
+            listedPatterns = patterns.map {
+                ListedPattern(text: $0, expression: expression([$0]), isLiteral: isLiteral)
+            }
+        }
         query.filter.required = required.map(filter)
         query.filter.excluded = excluded.map(filter)
         query.options.isLiteral = staysLiteral

@@ -7,23 +7,33 @@ struct ChangePreview {
     private struct Matches {
         var count = 0
         var keys: [GrepvineKey] = []
+        /// The number of selected elements in each of `keys` that holds many documents.
+        var elements: [GrepvineKey: Int] = [:]
+        /// The number of selected keys, and of those among them that lose only some elements.
+        var keyCount = 0
+        var partialKeys = 0
+        /// The number of keys that would keep a match, and the reasons of the first.
+        var rejected = 0
+        var obstacles: [JobError] = []
         var summary = GrepSummary()
     }
 
     private static let maxKeys = 5
-    private static let maxUnreadableKeys = 100
+    private static let maxReportedKeys = 100
 
     private let all: Matches
     private var collections = Matches()
     private var unreadableKeys: [GrepvineKey] = []
 
-    init(_ work: GrepJob, _ client: GrepvineClient, timeout: Duration?) async throws {
-        all = try await Self.search(work, client, timeout)
-        // A hit does not include its document's type, so collections take a second search.
-        if all.count > 0, work.query.filter.contentType == nil {
+    init(_ work: GrepJob, for owner: JobOwner, _ client: GrepvineClient, timeout: Duration?)
+        async throws
+    {
+        all = try await Self.search(work, for: owner, client, timeout)
+        // A hit does not include its document's type, so whole collections take a second search.
+        if all.count > 0, !work.query.selectsByContent, work.query.filter.contentType == nil {
             var narrowed = work
             narrowed.query.filter.contentType = .anyCollection
-            collections = try await Self.search(narrowed, client, timeout)
+            collections = try await Self.search(narrowed, for: owner, client, timeout)
         }
         guard all.summary.unreadableValues > 0 else { return }
         var listing = work
@@ -34,7 +44,8 @@ struct ChangePreview {
         listing.query.filter.jsonPath = nil
         listing.query.filter.required = []
         listing.query.filter.excluded = []
-        let found = try await Self.search(listing, client, timeout, keeping: Self.maxUnreadableKeys)
+        let found = try await Self.search(
+            listing, for: nil, client, timeout, keeping: Self.maxReportedKeys)
         unreadableKeys = found.keys
     }
 
@@ -44,7 +55,17 @@ struct ChangePreview {
         collections = try await Self.list(values, of: GrepvineContentType.anyCollection, client)
     }
 
+    /// Returns the number of documents that a job selects.
+    static func count(_ work: GrepJob, _ client: GrepvineClient, timeout: Duration?) async throws
+        -> Int
+    {
+        try await search(work, for: nil, client, timeout).count
+    }
+
     var count: Int { all.count }
+
+    /// Whether matches would or might remain.
+    var isPartial: Bool { all.rejected > 0 || all.summary.unreadableValues > 0 }
 
     var summary: String {
         let total = count.counted("document matches", "documents match", grouped: true)
@@ -57,8 +78,20 @@ struct ChangePreview {
     /// One line for each of the first collections and of the first other documents.
     var keyLines: String {
         var names: [String] = collections.keys.map { "\($0) (collection)" }
-        for key in all.keys where !collections.keys.contains(key) { names.append("\(key)") }
-        return Self.lines(names, of: count)
+        for key in all.keys where !collections.keys.contains(key) {
+            let elements = all.elements[key].map { " (\($0.counted("element", grouped: true)))" }
+            names.append((HiddenName(hitKey: key).map { "\($0)" } ?? "\(key)") + (elements ?? ""))
+        }
+        return Self.lines(names, of: all.keyCount)
+    }
+
+    /// A warning that names the keys that would keep a match; nil if there are none.
+    var obstacleWarning: String? {
+        guard all.rejected > 0 else { return nil }
+        let keys = all.rejected.counted(
+            "key matches but stays", "keys match but stay", grouped: true)
+        let reasons = Self.lines(all.obstacles.map(\.message), of: all.rejected).dropLast()
+        return "incomplete: \(keys):\n\(reasons)"
     }
 
     /// A warning that names the values that could not be searched in full; nil if there are none.
@@ -74,8 +107,8 @@ struct ChangePreview {
     var untestedNote: String? {
         let count = all.summary.untestedValues
         guard count > 0 else { return nil }
-        return "left alone: \(count.counted("key", grouped: true)) that the"
-            + " conditions could not test, or in which they select only some elements"
+        return "left alone: \(count.counted("key", grouped: true)) with a value or an element that"
+            + " the conditions could not test"
     }
 
     var unrecognizedNote: String? {
@@ -85,7 +118,8 @@ struct ChangePreview {
     var json: String {
         JSONWriter.line { json in
             json.member("matched", count)
-            json.member("collections", collections.count)
+            json.member("collections", collections.count + all.partialKeys)
+            json.member("rejected", all.rejected)
             json.member("unreadable_values", all.summary.unreadableValues)
             json.member("untested_values", all.summary.untestedValues)
             json.member("unrecognized_values", all.summary.unrecognizedValues)
@@ -106,6 +140,7 @@ struct ChangePreview {
         while !pages.isFinished {
             let keys = try await pages.next(KeyOperations(client))
             matches.count += keys.count
+            matches.keyCount += keys.count
             if matches.keys.isEmpty { matches.keys = Array(keys.prefix(maxKeys)) }
         }
         if let problem = pages.outcome(found: true).messages.first {
@@ -114,8 +149,9 @@ struct ChangePreview {
         return matches
     }
 
+    /// - Parameter owner: The job's creator; nil to include the hits that the job would leave.
     private static func search(
-        _ work: GrepJob, _ client: GrepvineClient, _ timeout: Duration?,
+        _ work: GrepJob, for owner: JobOwner?, _ client: GrepvineClient, _ timeout: Duration?,
         keeping limit: Int = maxKeys
     )
         async throws -> Matches
@@ -124,9 +160,17 @@ struct ChangePreview {
         for try await event in client.grep(work.searchQuery, timeout: timeout) {
             switch event {
             case .hit(let hit):
-                guard work.covers(hit.version) else { break }
-                matches.count += 1
-                if matches.count <= limit { matches.keys.append(hit.key) }
+                if let owner, let obstacle = work.obstacle(to: hit, for: owner) {
+                    matches.rejected += 1
+                    if matches.rejected <= maxReportedKeys { matches.obstacles.append(obstacle) }
+                    break
+                }
+                matches.count += max(1, hit.selectedElements)
+                matches.keyCount += 1
+                if hit.selectedElements > 0 { matches.partialKeys += 1 }
+                guard matches.keyCount <= limit else { break }
+                matches.keys.append(hit.key)
+                if hit.selectedElements > 0 { matches.elements[hit.key] = hit.selectedElements }
             case .summary(var summary):
                 matches.summary = summary
                 guard !summary.coversAllPartitions else { break }

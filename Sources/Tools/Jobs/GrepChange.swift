@@ -8,6 +8,7 @@ struct GrepChange {
     private let invocation: Invocation
     private let query: GrepQuery
     private let action: GrepJob.Action
+    private let patterns: [ListedPattern]
 
     /// The flags, besides those for the output, that make no sense for a change of all matches.
     private static let refusedFlags = Setting.grepOptions
@@ -17,7 +18,8 @@ struct GrepChange {
     private var console: Console { invocation.console }
 
     /// Returns nil if the command is an ordinary search.
-    init?(_ invocation: Invocation, _ query: GrepQuery) throws(CommandError) {
+    init?(_ invocation: Invocation, _ request: GrepCommandOptions) throws(CommandError) {
+        let query = request.query
         let values = invocation.values
         let ttl = invocation.values[.expire]
         guard values[.delete] || ttl != nil else {
@@ -43,6 +45,7 @@ struct GrepChange {
                 + " --dry-run to count the documents; nothing was changed")
         self.invocation = invocation
         self.query = query
+        patterns = request.listedPatterns
         action = ttl.map(GrepJob.Action.expire) ?? .delete
         if let problem = GrepJob(query, action).patternProblem {
             throw CommandError("\(problem); nothing was changed")
@@ -50,23 +53,38 @@ struct GrepChange {
     }
 
     func run(_ client: GrepvineClient) async throws -> ExitCode {
-        var work = GrepJob(query, action)
-        // The cutoff precedes the count, so the job changes no document that was not counted.
-        if !values[.dryRun] { work.cutoff = try await client.jobs(.cutoff).cutoff }
-        let preview = try await ChangePreview(work, client, timeout: values.givenTimeout)
+        // The plan fixes the time from which the count and the job measure ages.
+        let plan = try await client.job(.plan(.grep(GrepJob(query, action)))).job
+        guard case .grep(var work) = plan.specification else {
+            throw CommandError("the node has planned another job; nothing was changed")
+        }
+        let preview = try await ChangePreview(
+            work, for: plan.owner, client, timeout: values.givenTimeout)
         work.expectedCount = preview.count
         if let warning = preview.warning { console.warn(warning) }
+        if let warning = preview.obstacleWarning { console.warn(warning) }
         if let note = preview.untestedNote { console.warn(note) }
         if let note = preview.unrecognizedNote { console.warn(note) }
+        if preview.count > 0 { try await nameBroadestPattern(of: work, client) }
         guard preview.count > 0, !values[.dryRun] else {
             invocation.print(
                 "\(preview.summary); nothing was changed\n\(preview.keyLines)", json: preview.json)
-            if preview.warning != nil { return .partial }
+            if preview.isPartial { return .partial }
             return preview.count > 0 ? .success : .negative
         }
         try confirm(preview)
         let code = try await JobWatcher.start(.grep(work), client, invocation)
-        return values[.detach] && preview.warning != nil ? .partial : code
+        return values[.detach] && preview.isPartial ? .partial : code
+    }
+
+    /// Shows a heading or a common word that has got into a list of people.
+    private func nameBroadestPattern(of work: GrepJob, _ client: GrepvineClient) async throws {
+        let ranking = PatternRanking(
+            patterns: patterns, work: work, client: client, timeout: values.givenTimeout)
+        guard let (pattern, count) = try await ranking.broadest() else { return }
+        console.printMessage(
+            "of \(patterns.count.grouped) patterns, `\(Job.printable(pattern))` selects the most: "
+                + count.counted("document", grouped: true))
     }
 
     private func confirm(_ preview: ChangePreview) throws(CommandError) {

@@ -18,7 +18,8 @@ extension Job {
         var total: Int? = nil
         var verb: String = "stored"
         if case .grep(let work) = specification {
-            total = work.expectedCount
+            // Documents that were written after the count may have been changed too.
+            total = work.expectedCount.map { max($0, counts.applied) }
             verb = work.action == .delete ? "deleted" : "set to expire"
         }
         let documents = (total ?? counts.applied).counted("document", grouped: true)
@@ -27,7 +28,8 @@ extension Job {
         let others: KeyValuePairs<String, Int> = [
             "changed meanwhile": counts.skipped, "rejected": counts.rejected,
             "left alone": counts.untested, "not recognized": counts.unrecognized,
-            "unreadable": counts.unreadable, "gone or rewritten": state == .completed ? unseen : 0,
+            "unreadable": counts.unreadable,
+            "gone or no longer matching": state == .completed ? unseen : 0,
         ]
         for (label, count) in others where count > 0 { text += ", \(count.grouped) \(label)" }
         guard state != .completed else { return text }

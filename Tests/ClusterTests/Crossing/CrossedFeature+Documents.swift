@@ -83,14 +83,21 @@ extension CrossedFeature {
     static let jobs = CrossedFeature(name: "delete and expire jobs") { cluster in
         let deleted = try cluster.createGroup("deleted")
         try await cluster.tool(["grep", cluster.pattern(ofLastIn: deleted), "--delete", "--yes"])
-        cluster.expectAbsent(deleted)
+        for key in deleted {
+            // The hashes have text in 30 and in 150 fields, so only the larger holds many documents.
+            guard let kind = cluster.model[key]?.kind, kind.type != .string,
+                kind.type != .hash || kind.isLarge
+            else {
+                cluster.expectAbsent([key])
+                continue
+            }
+            cluster.model[key]?.elements.removeLast()
+        }
 
-        // A match in one element sets the expiry of the whole collection.
         let kept = try cluster.createGroup("kept")
         let expired = try cluster.createGroup("expired")
-        for (keys, ttl) in [(kept, "1d"), (expired, "1ms")] {
-            try await cluster.tool(
-                ["grep", cluster.pattern(ofLastIn: keys), "--expire", ttl, "--yes"])
+        for (name, ttl) in [("^kept:", "1d"), ("^expired:", "1ms")] {
+            try await cluster.tool(["grep", name, "--keys", "--expire", ttl, "--yes"])
         }
         for key in kept { cluster.model[key]?.hasExpiry = true }
         try await cluster.awaitExpiry(of: expired)

@@ -24,10 +24,8 @@ struct JobWorkerTests {
         }
     }
 
-    private func creation(_ action: GrepJob.Action = .delete, cutoff: HybridTimestamp? = nil)
-        -> JobRequest
-    {
-        .create(.grep(GrepJob(GrepQuery("needle"), action, cutoff: cutoff)), id: "j")
+    private func creation(_ action: GrepJob.Action = .delete) -> JobRequest {
+        .create(.grep(GrepJob(GrepQuery("needle"), action)), id: "j")
     }
 
     /// Runs the node and its searches in small steps until the condition holds.
@@ -55,7 +53,7 @@ struct JobWorkerTests {
         _ = try node.admin.call(.set(key, value: Array(text.utf8), .text, .never, nil))
     }
 
-    @Test("a job deletes strings and chunked collections that matched, and nothing newer")
+    @Test("a job deletes the strings, hashes and elements that match, also after its cutoff")
     func deletion() throws {
         let redis = TestRedisClient(node.test)
         #expect(redis.complete(["AUTH", try node.token(Role.admin.rules())]) == "+OK\r\n")
@@ -66,17 +64,20 @@ struct JobWorkerTests {
         let cutoff = try report(.cutoff).cutoff
         try set("other/a", "needle again")
         try set("new", "needle")
-        #expect(try report(creation(cutoff: cutoff)).isNew)
+        let work = GrepJob(GrepQuery("needle"), .delete, cutoff: cutoff)
+        #expect(try report(.create(.grep(work), id: "j")).isNew)
         let job = try finish()
-        #expect(job.state == .completed && job.counts == JobCounts(applied: 3))
+        #expect(job.state == .completed && job.counts == JobCounts(applied: 304))
         #expect(redis.complete(["EXISTS", "team/a", "list", "hash"]) == ":0\r\n")
-        #expect(redis.complete(["EXISTS", "other/a", "new", "plain"]) == ":3\r\n")
+        #expect(redis.complete(["EXISTS", "other/a", "new", "plain"]) == ":1\r\n")
         #expect(try !report(creation()).isNew && !node.test.hasOpenGreps)
         #expect(try node.admin.failure(of: .job(creation(.expire(.seconds(1))))) == .jobExists)
     }
 
-    @Test("a document that changes between the search and the command is left alone")
-    func race() throws {
+    @Test(
+        "a document that changes between the search and the command goes if it still matches",
+        arguments: [false, true])
+    func race(stillMatches: Bool) throws {
         var query = GrepQuery("needle")
         query.keyPrefix = Array("team/".utf8)
         for index in 0..<200 { try set(GrepvineKey("team/\(index)"), "needle") }
@@ -90,9 +91,10 @@ struct JobWorkerTests {
         }
         try run { waitingHit() != nil }
         let key = try #require(waitingHit())
-        try set(key, "needle again")
-        #expect(try finish().counts == JobCounts(applied: 200, skipped: 1))
-        #expect(try node.text(of: key) == "needle again")
+        try set(key, stillMatches ? "needle again" : "hay")
+        let counts = stillMatches ? JobCounts(applied: 201) : JobCounts(applied: 200, skipped: 1)
+        #expect(try finish().counts == counts)
+        #expect(try node.text(of: key) == (stillMatches ? nil : "hay"))
     }
 
     @Test(
@@ -199,8 +201,16 @@ struct JobWorkerTests {
     func scope() throws {
         try set("shared/a", "needle")
         let client = try node.client(Self.team + ["%R~shared/*"])
+        let work = GrepJob(GrepQuery("needle"), .delete)
+        let owner = try #require(report(.plan(.grep(work)), by: client).jobs.first).owner
+        let foreseen = ["team/a", "shared/a"].compactMap { (key: GrepvineKey) in
+            work.obstacle(to: GrepHit(key: key, version: .zero, matchingLines: 1), for: owner)
+        }
+        #expect(try report(.list).jobs.isEmpty && foreseen.count == 1)
         _ = try report(creation(), by: client)
-        #expect(try finish().counts == JobCounts(applied: 1, rejected: 1))
+        let job = try finish()
+        #expect(job.counts == JobCounts(applied: 1, rejected: 1))
+        #expect(job.errors.map(\.message) == foreseen.map(\.message))
         let left = try ["team/a", "shared/a", "other/a"].map {
             try node.text(of: GrepvineKey($0)) != nil
         }

@@ -123,6 +123,16 @@ struct MCPToolTests {
         #expect(try http.tool("read", #""key":"k""#).error == "not-found")
     }
 
+    @Test("a deletion by pattern removes only the matching elements of a list")
+    func deletionOfElements() throws {
+        let redis = TestRedisClient(http.test)
+        _ = redis.complete(["RPUSH", "q/tasks", "for bob", "for ada", "for eve"])
+        put("q/text", "for ada")
+        let result = try http.tool("delete", #""prefix":"q/","pattern":"ada""#)
+        #expect(result.data?["deleted"] == .number(2))
+        #expect(redis.complete(["LLEN", "q/tasks"]) == ":2\r\n")
+    }
+
     @Test("an edit needs one occurrence, and keeps the type and the expiry")
     func edit() throws {
         try http.tool("write", #""key":"k","content":"[1,1,2]","content_type":"json","ttl":"1h""#)

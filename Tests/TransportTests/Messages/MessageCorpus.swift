@@ -90,6 +90,7 @@ enum MessageCorpus {
         .job(.create(jobs[0].specification, id: nil)), .job(.list), .job(.show("j")),
         .job(.create(jobs[1].specification, id: "j", restarts: true)), .job(.cancel("j")),
         .job(.claim("j", worker: "w")), .job(.report(lease, progress, .complete)), .job(.cutoff),
+        .job(.plan(.compact([]))),
         .topologyChange(.rule(prefix: [], nil)),
         .topologyChange(.rule(prefix: [255], PrefixRule())),
         .access(.list), .access(.setUser(name: "ann", rules: ["on"], mustBeNew: true)),

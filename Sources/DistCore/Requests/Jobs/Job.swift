@@ -187,13 +187,10 @@ package struct Job: Hashable, Sendable {
     }
 
     private mutating func add(_ error: JobError, of worker: String) {
-        var error = JobError(
-            worker: worker, code: Self.truncated(error.code, to: Self.maxNameLength),
-            message: Self.truncated(error.message, to: 300), count: error.count)
-        if let index = errors.firstIndex(where: { $0.worker == worker && $0.code == error.code }) {
-            error.count += errors.remove(at: index).count
-        }
-        errors = errors.suffix(Self.maxErrors - 1) + [error]
+        errors.add(
+            JobError(
+                worker: worker, code: Self.truncated(error.code, to: Self.maxNameLength),
+                message: Self.truncated(error.message, to: 300), count: error.count))
     }
 
     private static func delay(after failures: Int) -> Duration {

@@ -38,19 +38,25 @@ package struct JobPart: Hashable, Sendable {
 package struct JobCounts: Hashable, Sendable, Codable {
     /// Documents that were deleted, expired or stored.
     package var applied: Int
-    /// Matching documents that were left alone, because they had changed since the search.
+    /// Matching documents that were gone, or no longer matched, when the job reached them.
     package var skipped: Int
-    /// Documents that were invalid, or that the owner may not change.
+    /// Documents that were invalid, or keys that keep a match. The job's errors have the reasons.
     package var rejected: Int
     /// Lines that an import has read.
     package var lines: Int
     /// Values that the search could not decode in full, and that may therefore hide a match.
     package var unreadable: Int
-    /// Keys that were left alone because a condition could not test them, or held for only some of
-    /// their elements.
+    /// Keys that were left alone because a condition could not test them.
     package var untested: Int
     /// Keys without a match whose values are binary data of unknown format, and may hide one.
     package var unrecognized: Int
+
+    /// Hashes that a deletion has taken below the size from which any hash holds many documents. A
+    /// deletion reads no lines, and stores this number in their place.
+    package var shrunkHashes: Int {
+        get { lines }
+        set { lines = newValue }
+    }
 
     package init(
         applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0, unreadable: Int = 0,
@@ -75,7 +81,7 @@ package struct JobCounts: Hashable, Sendable, Codable {
     }
 }
 
-/// The errors with one code that one worker has reported.
+/// The errors with one code that one worker has reported, about one key if they name one.
 package struct JobError: Hashable, Sendable, Codable {
     /// The name of the node or importer. `Job` fills it in from the lease.
     package var worker: String

@@ -15,11 +15,14 @@ package enum JobRequest: Hashable, Sendable, Codable {
     /// Returns a timestamp that is at or above every write acknowledged before the request, and
     /// below every write that begins after the response. It takes twice the clock tolerance.
     case cutoff
+    /// Returns the job that `create` would start, with its owner and its cutoff, or fails as that
+    /// would. Nothing is stored.
+    case plan(JobSpecification)
 
     /// Whether the request changes no job.
     package var isReadOnly: Bool {
         switch self {
-        case .list, .show, .cutoff: true
+        case .list, .show, .cutoff, .plan: true
         case .create, .cancel, .claim, .report: false
         }
     }

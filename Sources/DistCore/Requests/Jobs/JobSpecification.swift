@@ -123,7 +123,7 @@ package struct GrepJob: Hashable, Sendable {
 
     package var query: GrepQuery
     package var action: Action
-    /// The newest timestamp of a version that the job may change. If it is nil in a request, the
+    /// The time from which the query's ages are measured. If a request needs one and has none, the
     /// node chooses it as for `JobRequest.cutoff`.
     package var cutoff: HybridTimestamp?
     /// The number of documents that the creator counted, for showing progress.
@@ -145,20 +145,30 @@ package struct GrepJob: Hashable, Sendable {
         self.expectedCount = expectedCount
     }
 
-    /// The query that finds the keys and versions of the documents. An age is measured from the
-    /// cutoff, so that it selects the same documents whenever it runs.
+    /// The query that finds the documents; each hit is a `DocumentSelection`. An age is measured
+    /// from the cutoff, so that it selects the same documents whenever it runs.
     package var searchQuery: GrepQuery {
         var search = query
         search.consistency = .quorum
-        search.options.selectsWholeKeys = query.filter.examinesContent
+        search.options.selectsWholeKeys = true
         if search.output != .keysWithoutMatch { search.output = .keys }
         if let cutoff { search.filter.resolveAges(at: cutoff.wall) }
         return search
     }
 
-    /// Returns whether the version is old enough for the job to change it.
-    package func covers(_ version: GrepvineVersion) -> Bool {
-        cutoff.map { version.clock <= $0 } ?? true
+    /// Whether the query has an age, and so needs a `cutoff`.
+    package var needsCutoff: Bool { query.filter.olderThan != nil || query.filter.newerThan != nil }
+
+    /// Whether a write makes a document too new to match.
+    package var sparesLaterWrites: Bool {
+        query.filter.olderThan != nil || query.filter.before != nil
+    }
+}
+
+extension GrepQuery {
+    /// Whether the query selects by what values hold, and not only by name, type or age.
+    package var selectsByContent: Bool {
+        target != .keys && (!pattern.isEmpty || filter.examinesContent || target.isListing)
     }
 }
 

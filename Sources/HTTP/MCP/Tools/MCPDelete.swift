@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineReports
@@ -29,7 +30,8 @@ struct MCPKeyDelete: MCPToolRun {
 
     func receive(_ response: Response, elapsed: Duration) throws(GrepvineError) -> MCPToolStep {
         switch WriteOutcome(response) {
-        case .applied(_, let existed): .finish(MCPResult(deleted: existed ? 1 : 0, MCPCoverage()))
+        case .applied(_, let existed):
+            .finish(MCPResult(deleted: existed ? 1 : 0, "key", MCPCoverage()))
         case .unmet: throw MCPWrite.changed.with(.notApplied)
         case .failed(let failure): throw failure
         }
@@ -46,6 +48,8 @@ struct MCPPrefixDelete: MCPToolRun {
     /// Whether filters select the keys. Each key is then deleted only at the version that matched.
     private let isFiltered: Bool
     private var hasChangedKeys = false
+    /// The removals that are left for the keys that lose only their matching elements.
+    private var removals: [GrepvineKey: ArraySlice<[UInt8]>] = [:]
 
     static let maxKeys = 1000
     private static let maxDuration = Duration.seconds(10)
@@ -65,6 +69,7 @@ struct MCPPrefixDelete: MCPToolRun {
         listing.query.filter = grep.query.filter
         if grep.testsContent {
             listing.query.options = grep.query.options
+            listing.query.options.selectsWholeKeys = true
             listing.query.output = .keys
         }
         isFiltered = grep.testsContent || grep.query.filter != GrepFilter()
@@ -77,6 +82,7 @@ struct MCPPrefixDelete: MCPToolRun {
         -> MCPToolStep
     {
         guard let index = next else {
+            if case .hits(let batch) = response { noteRemovals(in: batch.hits) }
             let step: MCPToolStep
             do { step = try list.receive(response, elapsed: elapsed) } catch {
                 throw error.with(.notApplied)
@@ -85,35 +91,60 @@ struct MCPPrefixDelete: MCPToolRun {
             guard case .send(.grepNext) = step else { return proceed(at: 0, mayContinue: true) }
             return step
         }
+        let key = list.listing.page.keys[index].key
+        let mayContinue = elapsed < Self.maxDuration
         switch WriteOutcome(response) {
+        case .applied where removals[key] != nil:
+            guard case .atomic(let reply, _) = response else {
+                throw GrepvineError(unexpected: response)
+            }
+            let outcome = try ChangeOutcome(reply)
+            deleted += outcome.applied
+            if outcome.isGone || outcome.isChanged { hasChangedKeys = true }
+            removals[key]?.removeFirst()
+            if removals[key]?.isEmpty == false {
+                return proceed(at: index, mayContinue: mayContinue)
+            }
         case .applied(_, let existed): deleted += existed ? 1 : 0
         case .unmet: hasChangedKeys = true
         case .failed(let failure):
-            let key = MCPKeyText.excerpt(list.listing.page.keys[index].key)
             throw GrepvineError(
                 failure.code,
                 cause: "\(deleted.counted("key was", "keys were")) deleted,"
-                    + " then \(key) failed: \(failure.cause)",
+                    + " then \(MCPKeyText.excerpt(key)) failed: \(failure.cause)",
                 outcome: deleted == 0 ? failure.outcome : .partial)
         }
-        return proceed(at: index + 1, mayContinue: elapsed < Self.maxDuration)
+        return proceed(at: index + 1, mayContinue: mayContinue)
+    }
+
+    private mutating func noteRemovals(in hits: HitList) {
+        for hit in hits {
+            guard case .elements(let found, let isComplete) = DocumentSelection(hit) else {
+                continue
+            }
+            removals[hit.key] = found[...]
+            if !isComplete { hasChangedKeys = true }
+        }
     }
 
     private mutating func proceed(at index: Int, mayContinue: Bool) -> MCPToolStep {
         let keys = list.listing.page.keys
         next = index
         if index < keys.count, mayContinue {
+            if let removal = removals[keys[index].key]?.first {
+                return .send(.atomic(keys[index].key, AtomicCommand(removing: removal)))
+            }
             return MCPKeyDelete.delete(keys[index].key, at: isFiltered ? keys[index].version : nil)
         }
         let hasMore = index < keys.count || list.listing.hasMore || hasChangedKeys
         let coverage = MCPCoverage(list.listing.summary, hasMore: hasMore, cursor: nil)
-        return .finish(MCPResult(deleted: deleted, coverage))
+        return .finish(MCPResult(deleted: deleted, removals.isEmpty ? "key" : "document", coverage))
     }
 }
 
 extension MCPResult {
-    fileprivate init(deleted: Int, _ coverage: MCPCoverage) {
-        self.init(coverage, lines: ["Deleted \(deleted.counted("key"))."]) {
+    fileprivate init(deleted: Int, _ unit: String, _ coverage: MCPCoverage) {
+        self.init(coverage, lines: ["Deleted \(deleted.counted(unit))."]) {
             $0.member("deleted", deleted)
         }
     }
