@@ -50,7 +50,7 @@ struct CollectionSearch {
         after position: GrepPosition? = nil, isExcerpt: Bool = false
     ) {
         isOneDocument = reader.type == .hash && !isExcerpt
-        if query.options.selectsWholeKeys, query.selectsByContent {
+        if query.options.isForChange, query.selectsByContent {
             selection = DocumentSelection.Builder(reader.type)
         }
         self.reader = reader

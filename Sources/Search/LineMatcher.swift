@@ -522,7 +522,7 @@ extension GrepQuery {
     package var sparesUnread: Bool {
         guard target == .values, !selectsEveryDocument else { return false }
         return !filter.excluded.isEmpty || output == .keysWithoutMatch
-            || options.inverted && (output == .keys || options.selectsWholeKeys)
+            || options.inverted && (output == .keys || options.isForChange)
     }
 
     /// Whether the search looks beyond the stored bytes of values.
@@ -601,7 +601,7 @@ extension GrepQuery {
     /// an excluded pattern, or hold the member that should have prevented a deletion.
     package var admitsUnreadable: Bool {
         !sparesUnread && filter.excluded.isEmpty
-            && (filter.jsonPath == nil || !options.selectsWholeKeys)
+            && (filter.jsonPath == nil || !options.isForChange)
     }
 
     /// Returns the query that finds the lines of a required or excluded pattern.

@@ -18,7 +18,7 @@ public struct GrepQuery: Hashable, Sendable {
         public var decodesMatches = false
         /// Selects the documents that a deletion or expiry changes, and names those of a collection
         /// that holds many in its hit.
-        package var selectsWholeKeys = false
+        package var isForChange = false
         /// Searches each partition on all reachable owners and merges their hits, so that a key is
         /// found even if one owner has not received it yet.
         package var searchesAllOwners = false
@@ -215,7 +215,7 @@ extension GrepQuery {
     package static let switches: [(bit: UInt64, path: GrepField.Path<Bool>)] = [
         (0, \.options.isLiteral), (1, \.options.ignoresCase), (2, \.options.wholeWords),
         (3, \.options.inverted), (4, \.options.endsLinesWithCRLF), (5, \.options.searchesAllOwners),
-        (8, \.renewsTimeout), (9, \.options.decodesMatches), (10, \.options.selectsWholeKeys),
+        (8, \.renewsTimeout), (9, \.options.decodesMatches), (10, \.options.isForChange),
         (11, \.isAtOne),
     ]
 

@@ -40,7 +40,7 @@ struct PatternRanking {
 
     private func mostMatching() async throws -> [ListedPattern] {
         var query = work.searchQuery
-        query.options.selectsWholeKeys = false
+        query.options.isForChange = false
         query.output = .lines
         query.grouping = .match
         query.limit = Self.maxTexts

@@ -179,7 +179,7 @@ enum MessageCorpus {
         query.filter.required = ["a", "b"]
         query.filter.excluded = ["c"]
         query.options.decodesMatches = true
-        query.options.selectsWholeKeys = true
+        query.options.isForChange = true
         query.filter.olderThan = .seconds(9)
         query.grouping = .interval(.seconds(60))
         return query

@@ -150,7 +150,7 @@ package struct GrepJob: Hashable, Sendable {
     package var searchQuery: GrepQuery {
         var search = query
         search.consistency = .quorum
-        search.options.selectsWholeKeys = true
+        search.options.isForChange = true
         if search.output != .keysWithoutMatch { search.output = .keys }
         if let cutoff { search.filter.resolveAges(at: cutoff.wall) }
         return search

@@ -69,7 +69,7 @@ struct MCPPrefixDelete: MCPToolRun {
         listing.query.filter = grep.query.filter
         if grep.testsContent {
             listing.query.options = grep.query.options
-            listing.query.options.selectsWholeKeys = true
+            listing.query.options.isForChange = true
             listing.query.output = .keys
         }
         isFiltered = grep.testsContent || grep.query.filter != GrepFilter()
