@@ -140,7 +140,7 @@ struct CommandTreeTests {
         #expect(
             await ToolRun(["version"]).output == """
                 grepvine \(ServerVersion.version) (commit \(commit))
-                protocol versions: 8, 9, 10
+                protocol versions: 8, 9, 10, 11
                 disk formats: GRVSTAT3, GRVSTAT2, GRVRECS2, GRVMARK1, GRVNEWF1, GRVKEYS1
                 backup formats: grepvine-backup 1
 
@@ -148,7 +148,7 @@ struct CommandTreeTests {
         #expect(
             await ToolRun(["version", "--json"]).output
                 == #"{"version":"\#(ServerVersion.version)","commit":"\#(commit)","#
-                + #""protocol_versions":[8,9,10],"disk_formats":["GRVSTAT3","GRVSTAT2","GRVRECS2","#
+                + #""protocol_versions":[8,9,10,11],"disk_formats":["GRVSTAT3","GRVSTAT2","GRVRECS2","#
                 + #""GRVMARK1","GRVNEWF1","GRVKEYS1"],"backup_formats":["grepvine-backup 1"]}"#
                 + "\n")
     }
