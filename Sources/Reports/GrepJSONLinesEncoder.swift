@@ -219,5 +219,6 @@ extension GrepSummary {
         json.member("untested_values", untestedValues)
         if unrecognizedValues > 0 { json.member("unrecognized_values", unrecognizedValues) }
         if untimedValues > 0 { json.member("untimed_values", untimedValues) }
+        if doubtfulTimes > 0 { json.member("doubtful_times", doubtfulTimes) }
     }
 }

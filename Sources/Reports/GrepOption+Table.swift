@@ -64,7 +64,7 @@ extension GrepOption {
     package static let timeField = GrepOption(
         "timefield", flag: "time-field", mcp: "time_field", .output,
         .text(.any("PATH")) { $0.timeField = $1 },
-        "Use this member, in RFC 3339 or Unix time, instead of the time of the write: for the"
+        "Use this member, in ISO 8601 or Unix time, instead of the time of the write: for the"
             + " order, the bounds, intervals and timestamps. Records without it are only counted.")
     package static let fields = GrepOption(
         "fields", flag: "fields", mcp: "fields", .output, isRepeatable: true,

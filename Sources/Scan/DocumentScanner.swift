@@ -350,8 +350,9 @@ struct DocumentScanner {
         var time: RecordTime?
         if hasTimeField {
             time = times?.time(ofString: value)
+            if times?.isDoubtful == true { counter.table[.doubtfulTime] += 1 }
             guard let time else {
-                counter.table[.untimed] += 1
+                if times?.isDoubtful != true { counter.table[.untimed] += 1 }
                 return
             }
             guard times?.admits(time) == true else { return }
@@ -394,10 +395,13 @@ struct DocumentScanner {
         }
         guard hasTimeField else { return true }
         let totals = hits.entries[hits.count - 1].totals
+        let isDoubtful = times?.isDoubtful == true && totals.matchingLines > 0
         if time == nil, totals.matchingLines > 0 {
-            let encodings = totals.encodings.intersection(.unreadable).union(.untimed)
+            let encodings = totals.encodings.intersection(.unreadable).union(
+                isDoubtful ? [] : .untimed)
             hits.replaceLast(.init(matchingLines: 0, encodings: encodings), lines: [])
         }
+        hits.setTimeOfLastIsDoubtful(isDoubtful)
         hits.setTimeOfLast(time ?? task.query.order.firstTime)
         return true
     }

@@ -5,6 +5,8 @@ import GrepvineStorage
 
 /// Reads `GrepQuery.timeField` from strings and hashes, and tests it against the query's bounds.
 struct RecordTimeReader {
+    /// Whether the time that was read last may have been misread.
+    private(set) var isDoubtful = false
     private var extractors: [JSONExtractor]
     private let filter: GrepFilter
     private let now: GrepvineTime
@@ -22,17 +24,18 @@ struct RecordTimeReader {
             && filter.before.map { time.wall < $0 } != false
     }
 
-    /// Returns nil if the value has no valid time.
+    /// Returns nil if the value has no valid time, or a doubtful one outside the bounds.
     mutating func time(ofString value: UnsafeRawBufferPointer) -> RecordTime? {
-        var time: RecordTime?
-        for index in extractors.indices where time == nil {
-            _ = extractors[index].forEachValue(inString: value) { time = RecordTime($0) }
+        var reading: Reading?
+        for index in extractors.indices where reading == nil {
+            _ = extractors[index].forEachValue(inString: value) { reading = Self.read($0) }
         }
-        return time
+        return accept(reading)
     }
 
-    /// Returns nil if the record has no valid time.
+    /// Returns nil if the record has no valid time, or a doubtful one outside the bounds.
     mutating func time(of record: RecordView, _ locator: inout RecordLocator) -> RecordTime? {
+        isDoubtful = false
         guard record.holdsElements else {
             return locator.original(of: record).flatMap { self.time(ofString: $0.value) }
         }
@@ -46,12 +49,25 @@ struct RecordTimeReader {
             let decoded = DecodedElements(text, of: .hash, at: now)
             object.add(decoded.elements, of: decoded)
         }
-        var time: RecordTime?
-        for index in extractors.indices where time == nil {
+        var reading: Reading?
+        for index in extractors.indices where reading == nil {
             _ = object.json.withUnsafeBytes {
-                extractors[index].forEachValue(in: $0, .fields) { time = RecordTime($0) }
+                extractors[index].forEachValue(in: $0, .fields) { reading = Self.read($0) }
             }
         }
+        return accept(reading)
+    }
+
+    private typealias Reading = (time: RecordTime, isDoubtful: Bool)
+
+    private static func read(_ text: UnsafeRawBufferPointer) -> Reading? {
+        RecordTime(text).map { ($0, $0.isDoubtful(text)) }
+    }
+
+    /// A record that its doubtful time excludes is counted like one without a time.
+    private mutating func accept(_ reading: Reading?) -> RecordTime? {
+        isDoubtful = reading?.isDoubtful == true
+        guard let time = reading?.time, !isDoubtful || admits(time) else { return nil }
         return time
     }
 }

@@ -69,6 +69,7 @@ struct GrepRecordTests {
                 "1970-01-01T00:00:30.000Z a ", "left out: "
             ),
             ("x -l --time-field t --older-than 1970-01-01T00:00:30Z", "b ", "left out: "),
+            ("x -l --time-field t --newer-than 20260102T00Z", "", "may be misread: 2 keys"),
             ("--fields v --prefix d", #"{"v":"\#u{fffd}\u007f"} "#, ""),
             ("x --fields m -c", "", "fields cannot be combined"),
             ("x --time-field t --sort modified", "", "instead of 'modified'"),

@@ -12,65 +12,12 @@ extension GrepvineTime {
         return "\(date)T\(hours):\(minutes):\(seconds).\(Self.digits(rest % 1000, 3))Z"
     }
 
-    /// Parses a time such as `2026-01-02T03:04:05Z` or `2026-01-02 04:04:05.678+01:00`. The zone is
-    /// required, and digits beyond milliseconds are ignored.
+    /// Parses a time such as `2026-01-02T03:04:05Z`, or another form of `ISO8601Parser`. The
+    /// zone is required, and digits beyond milliseconds are ignored.
     package init?(rfc3339 text: String) {
-        let time = unsafe Array(text.utf8).withUnsafeBytes { unsafe Self.parse(rfc3339: $0) }
+        let time = unsafe Array(text.utf8).withUnsafeBytes { unsafe ISO8601Parser.parse($0) }
         guard let time else { return nil }
         self.init(milliseconds: time.seconds * 1000 + time.nanoseconds / 1_000_000)
-    }
-
-    /// Parses RFC 3339 into the whole seconds since 1970 and the rest.
-    static func parse(rfc3339 text: UnsafeRawBufferPointer) -> (seconds: Int64, nanoseconds: Int64)?
-    {
-        var index = 0
-        func skip(_ choices: String) -> Bool {
-            guard index < text.count, unsafe choices.utf8.contains(text[index]) else {
-                return false
-            }
-            index += 1
-            return true
-        }
-        func number(_ count: Int, below limit: Int64) -> Int64? {
-            guard index + count <= text.count else { return nil }
-            var value: Int64 = 0
-            for offset in index..<index + count {
-                guard unsafe text[offset] &- 0x30 < 10 else { return nil }
-                value = value * 10 + Int64(unsafe text[offset] - 0x30)
-            }
-            index += count
-            return value < limit ? value : nil
-        }
-        guard let year = number(4, below: 10_000), skip("-"), let month = number(2, below: 13),
-            skip("-"), let day = number(2, below: 32), skip("Tt "), let hour = number(2, below: 24),
-            skip(":"), let minute = number(2, below: 60), skip(":"),
-            let second = number(2, below: 61)
-        else { return nil }
-        var nanoseconds: Int64 = 0
-        var zone: Int64 = 0
-        if skip(".") {
-            var unit: Int64 = 1_000_000_000
-            while let digit = number(1, below: 10) {
-                unit /= 10
-                nanoseconds += digit * unit
-            }
-            guard unit < 1_000_000_000 else { return nil }
-        }
-        if !skip("Zz") {
-            let isBehind = skip("-")
-            guard isBehind || skip("+"), let hours = number(2, below: 24), skip(":"),
-                let minutes = number(2, below: 60)
-            else { return nil }
-            zone = (hours * 60 + minutes) * (isBehind ? -1 : 1)
-        }
-        // The inverse of `civil`, one era later so that the year is positive.
-        let marchYear: Int64 = year + (month <= 2 ? 399 : 400)
-        var days: Int64 = marchYear / 4 - marchYear / 100 + marchYear / 400
-        days += (153 * ((month + 9) % 12) + 2) / 5
-        days += 365 * marchYear + day - 865_566
-        guard index == text.count, civil(days) == (year, month, day) else { return nil }
-        let minutes: Int64 = (days * 24 + hour) * 60 + minute - zone
-        return (minutes * 60 + second, nanoseconds)
     }
 
     /// Converts days since 1970-01-01 to a proleptic Gregorian date. The calculation starts years

@@ -44,6 +44,8 @@ package struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvert
     package static var kryo: Self { Self(rawValue: 1 << 17) }
     /// A value, or an element of it, that `GrepSummary.unrecognizedValues` counts.
     package static var unrecognized: Self { Self(rawValue: 1 << 18) }
+    /// A value that `GrepSummary.doubtfulTimes` counts. The coordinator removes it from the hit.
+    package static var doubtfulTime: Self { Self(rawValue: 1 << 30) }
     /// A value that `GrepSummary.untimedValues` counts.
     package static var untimed: Self { Self(rawValue: 1 << 19) }
     /// The byte order mark of UTF-8.
@@ -60,7 +62,7 @@ package struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvert
 
     /// Whether the summary counts the value, which therefore has a hit even without matching lines.
     package var isReported: Bool {
-        isUnreadable
+        isUnreadable || contains(.doubtfulTime)
             || rawValue
                 & (Self.untested.rawValue | Self.unrecognized.rawValue | Self.untimed.rawValue) != 0
     }

@@ -118,7 +118,7 @@ public struct GrepQuery: Hashable, Sendable {
     /// (`--time-field`). It replaces the time of the write in `order`, in the filter's bounds, in
     /// `GrepGrouping.interval` and in `GrepHit.time`. The default is nil.
     ///
-    /// The member is RFC 3339 or Unix time, from 1970 to 2262. A number counts seconds,
+    /// The member is ISO 8601 with a zone or Unix time, from 1970 to 2262. A number counts seconds,
     /// milliseconds, microseconds or nanoseconds, depending on its size. Only strings and hashes
     /// have a time. Matches without one are not returned; see `GrepSummary.untimedValues`.
     public var timeField: String?
@@ -456,6 +456,10 @@ public struct GrepSummary: Hashable, Sendable {
     /// The number of matching keys in this page's range that have no valid `GrepQuery.timeField`.
     /// In an order by time they come before all hits. They do not make the result incomplete.
     public var untimedValues = 0
+    /// The number of matching keys in this page's range whose `GrepQuery.timeField` may have been
+    /// misread: it is a number that gives a time before 2001-09-09, as `20260102` does. They are
+    /// treated as Unix time, and counted even if the filter's bounds exclude them.
+    public var doubtfulTimes = 0
     /// The result of a query with a `grouping`: the largest count first, or the earliest interval.
     /// Equal counts are in the order of their values. Only `total` can have a count of 0.
     public var counts: [GrepCount] = []

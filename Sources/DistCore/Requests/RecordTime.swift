@@ -16,14 +16,22 @@ package struct RecordTime: Hashable, Sendable {
 
     package var wall: GrepvineTime { GrepvineTime(milliseconds: nanoseconds / 1_000_000) }
 
-    /// Parses RFC 3339 or a Unix time. Returns nil for any other text, and for a time out of range.
+    /// Parses ISO 8601 or a Unix time. Returns nil for any other text, and for a time out of range.
     package init?(_ text: UnsafeRawBufferPointer) {
-        guard let (seconds, fraction) = unsafe GrepvineTime.parse(rfc3339: text) else {
+        guard let (seconds, fraction) = unsafe ISO8601Parser.parse(text) else {
             unsafe self.init(unixTime: text)
             return
         }
         guard (0..<Int64.max / 1_000_000_000).contains(seconds) else { return nil }
         self.init(nanoseconds: seconds * 1_000_000_000 + fraction)
+    }
+
+    /// Whether `text`, from which this time was parsed, may mean another time: it is a number that
+    /// gives a time before 2001-09-09. Dates such as 20260102, the serial numbers of spreadsheets,
+    /// Foundation's seconds since 2001, and the ticks of .NET and Windows all do.
+    package func isDoubtful(_ text: UnsafeRawBufferPointer) -> Bool {
+        guard nanoseconds < 1_000_000_000_000_000_000 else { return false }
+        return unsafe ISO8601Parser.parse(text) == nil
     }
 
     /// Parses a decimal number. With up to 11 digits before the point it counts seconds, with 14

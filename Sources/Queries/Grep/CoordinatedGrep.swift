@@ -203,6 +203,7 @@ package final class CoordinatedGrep {
                 hits.removeLast()
             } else if let line = admitLast(of: &hits) {
                 if isReported { summary.count(totals.encodings) }
+                if query.timeField != nil { hits.setTimeOfLastIsDoubtful(false) }
                 lastLine = line
                 lastReported = nil
                 hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
@@ -294,6 +295,7 @@ extension GrepSummary {
         if encodings.contains(.untested) { untestedValues += 1 }
         if encodings.contains(.unrecognized) { unrecognizedValues += 1 }
         if encodings.contains(.untimed) { untimedValues += 1 }
+        if encodings.contains(.doubtfulTime) { doubtfulTimes += 1 }
     }
 
     fileprivate mutating func add(_ work: SearchStats, of owner: NodeID) {

@@ -14,6 +14,7 @@ package struct CountTable {
         case dropped
         case untested
         case untimed
+        case doubtfulTime
     }
 
     private var entries: [(start: UInt32, length: UInt32, count: Int)] = []
@@ -24,7 +25,7 @@ package struct CountTable {
     /// The entry that was counted last, which is often the next one too.
     private var last = 0
     private let seed: UInt64
-    private var tallies = InlineArray<5, Int>(repeating: 0)
+    private var tallies = InlineArray<6, Int>(repeating: 0)
 
     private static let valueTag = UInt8.max
 
@@ -112,6 +113,7 @@ package struct CountTable {
         summary.ungrouped = self[.ungrouped]
         summary.untestedValues = self[.untested]
         summary.untimedValues = self[.untimed]
+        summary.doubtfulTimes = self[.doubtfulTime]
         if self[.dropped] > 0 { summary.reasons.insert(.groups) }
     }
 

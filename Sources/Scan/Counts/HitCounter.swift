@@ -88,6 +88,7 @@ struct HitCounter {
         let isSpared = decodesValues && totals.encodings.contains(.unrecognized)
         if isSpared || totals.encodings.contains(.untested) { table[.untested] += 1 }
         if totals.encodings.contains(.untimed) { table[.untimed] += 1 }
+        if totals.encodings.contains(.doubtfulTime) { table[.doubtfulTime] += 1 }
         if readsLines {
             hits.forEachLine(ofHit: hits.count - 1) { line in
                 for match in line.matches where !match.isEmpty {

@@ -49,7 +49,14 @@ package struct GrepOutcome: Hashable {
         }
         if summary.untimedValues > 0, query != nil {
             let keys = summary.untimedValues.counted("key")
-            messages.append("left out: \(keys) without RFC 3339 or Unix time in the time field")
+            messages.append(
+                "left out: \(keys) without ISO 8601 with a zone, or Unix time, in the time field")
+        }
+        if summary.doubtfulTimes > 0, query != nil {
+            messages.append(
+                "may be misread: \(summary.doubtfulTimes.counted("key")) with a number in the time"
+                    + " field that was read as a Unix time before 2001-09-09; it may be a date such"
+                    + " as 20260102, or count from another epoch")
         }
         if summary.ungrouped > 0, query != nil {
             let records = summary.ungrouped.counted("record")

@@ -89,6 +89,27 @@ struct RecordFieldTests {
         #expect(result.summary?.untimedValues == (hasTime ? 0 : 1))
     }
 
+    @Test(
+        "a doubtful time is counted, also if the bounds exclude it", arguments: [false, true],
+        levels)
+    func doubtfulTimes(_ isBounded: Bool, _ level: GrepQuery.Consistency) {
+        for (key, time) in [("a", "20260102"), ("b", "1767323045"), ("c", "null")] {
+            test.store(GrepvineKey(key), #"{"m":"needle","t":\#(time)}"#, 1, on: [0, 1, 2])
+        }
+        for mode in 0..<3 {
+            let result = test.grep {
+                $0.consistency = level
+                $0.timeField = "t"
+                if mode == 1 { $0.order = .newestFirst }
+                if mode == 2 { $0.grouping = .total }
+                if isBounded { $0.filter.notBefore = GrepvineTime(milliseconds: 1 << 40) }
+            }
+            let found = result.summary?.counts.first?.count ?? result.lines.count
+            #expect(found == (isBounded ? 1 : 2), "mode \(mode)")
+            #expect(result.summary?.doubtfulTimes == 1 && result.summary?.untimedValues == 1)
+        }
+    }
+
     @Test("fields keep the text of their values, and a value that is no document is counted")
     func fields() {
         let text = """

@@ -357,6 +357,7 @@ enum MessageCorpus {
         summary.unreadableValues = 300
         summary.untestedValues = 7
         summary.unrecognizedValues = 9
+        summary.doubtfulTimes = 11
         summary.limitReached = true
         summary.cursor = "AbC-_"
         summary.documentsSearched = 12

@@ -117,6 +117,8 @@ function summaryLine(summary, query, isLaterPage) {
     summary.complete ? badge("good", "Complete") : badge("warning", "Incomplete"),
     h("span", query.follow && "Existing matches: ", found, extent),
     untimed > 0 && badge("warning", `Left out: ${count(untimed, "record")} without a valid time`),
+    summary.doubtful_times > 0
+      && badge("warning", `The time of ${count(summary.doubtful_times, "record")} may be misread`),
     h("span.note", summary.bytes_searched > 0 && `${size(summary.bytes_searched)} searched in `,
       `${number(summary.elapsed_ms)} ms`),
   ];

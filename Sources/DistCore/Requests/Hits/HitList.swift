@@ -171,6 +171,11 @@ package struct HitList: Hashable, Sendable {
         size += entry.size
     }
 
+    package mutating func setTimeOfLastIsDoubtful(_ isDoubtful: Bool) {
+        let others = entries[count - 1].totals.encodings.subtracting(.doubtfulTime)
+        entries[count - 1].totals.encodings = isDoubtful ? others.union(.doubtfulTime) : others
+    }
+
     package mutating func setTimeOfLast(_ time: RecordTime) {
         entries[count - 1].totals.recordTime = time
     }

@@ -123,6 +123,7 @@ enum GrepCommands {
             ),
             ("unrecognized_values", summary.unrecognizedValues, summary.unrecognizedValues > 0),
             ("untimed_values", summary.untimedValues, query.timeField != nil),
+            ("doubtful_times", summary.doubtfulTimes, summary.doubtfulTimes > 0),
             ("ungrouped", summary.ungrouped, query.grouping != nil),
         ]
         output.appendMapHeader(11 + counts.count(where: \.isShown), version)

@@ -25,7 +25,7 @@ extension MCPTool {
         output: .covered([
             "documents": .array(of: grepDocument), "unreadable_values": .integer,
             "untested_values": .integer, "unrecognized_values": .integer,
-            "untimed_values": .integer,
+            "untimed_values": .integer, "doubtful_times": .integer,
             "counts": .array(of: .object(["value": .string, "count": .integer])),
             "ungrouped": .integer.described("Hits without a value at the path of count_by."),
         ]),
@@ -170,6 +170,11 @@ struct MCPGrep: MCPToolRun {
         if summary.untimedValues > 0 {
             lines.append("Matches left out for lack of a valid time: \(summary.untimedValues).")
         }
+        if summary.doubtfulTimes > 0 {
+            lines.append(
+                "Matches whose time may have been misread, because it is a number that gives a Unix"
+                    + " time before 2001-09-09: \(summary.doubtfulTimes).")
+        }
         if summary.unreadableValues > 0 {
             let warning =
                 "Values that could not be decoded, and may hide a match:"
@@ -182,6 +187,7 @@ struct MCPGrep: MCPToolRun {
                 json.member("untested_values", summary.untestedValues)
                 json.member("unrecognized_values", summary.unrecognizedValues)
                 json.member("untimed_values", summary.untimedValues)
+                json.member("doubtful_times", summary.doubtfulTimes)
                 json.objects("documents", of: documents, write)
                 json.member("ungrouped", summary.ungrouped)
                 json.objects("counts", of: groups) { json, group in

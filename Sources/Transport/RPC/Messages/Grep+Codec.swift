@@ -95,7 +95,7 @@ extension MsgpackWriter {
     }
 
     package mutating func write(_ summary: GrepSummary) {
-        writeArray(count: 13)
+        writeArray(count: summary.doubtfulTimes > 0 ? 14 : 13)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(summary.reasons)
         write(summary.limitReached)
@@ -120,6 +120,7 @@ extension MsgpackWriter {
         write(count: summary.untestedValues)
         write(count: summary.untimedValues)
         write(count: summary.unrecognizedValues)
+        if summary.doubtfulTimes > 0 { write(count: summary.doubtfulTimes) }
     }
 }
 
@@ -273,7 +274,8 @@ extension MsgpackReader {
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
-        try enterArray(13)
+        let count = try readArrayCount(upTo: 14)
+        guard count >= 13 else { throw .invalid("an array of at least 13 elements") }
         var summary = GrepSummary()
         summary.missing = try readPartitions()
         summary.reasons = try readReasons()
@@ -293,6 +295,7 @@ extension MsgpackReader {
         summary.untestedValues = try readCount()
         summary.untimedValues = try readCount()
         summary.unrecognizedValues = try readCount()
+        if count > 13 { summary.doubtfulTimes = try readCount() }
         return summary
     }
 
