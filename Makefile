@@ -12,7 +12,7 @@ CORPUS ?= corpus
 OLD ?=
 # `make fuzz`: the targets, the time for each, and how many run at once.
 FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns decoders serializers \
-	documents c
+	documents tables c
 FUZZ_SECONDS ?= 600
 FUZZ_JOBS ?= 1
 # Installation prefix for `make install`.

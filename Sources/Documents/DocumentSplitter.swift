@@ -1,14 +1,26 @@
 package import GrepvineDistCore
 
-/// An incremental splitter of NDJSON or a JSON array into batches of documents. It finds only the
-/// boundaries; the node that writes a document validates it. The result does not depend on how the
-/// input is divided among the calls of `append`.
+/// An incremental splitter of JSON, lines of text or a table into batches of documents. In JSON it
+/// finds only the boundaries; the node that writes a document validates it. The documents do not
+/// depend on how the input is divided among the calls of `append`.
 ///
 /// Lines end with LF or CRLF, the last one may have no end, and blank lines are skipped. An input
-/// whose first character is `[` is an array, and a UTF-8 byte order mark is skipped. The splitter
-/// holds the batches that have not been taken and at most `maxDocumentSize` bytes of an unfinished
-/// document.
+/// whose first character is `[` is an array, and an object may have several lines. A byte order
+/// mark names the encoding, and a `BinaryFormat` is refused. The splitter holds the batches that
+/// have not been taken and at most `maxDocumentSize` bytes of an unfinished document.
 package struct DocumentSplitter: Sendable {
+    package enum Syntax: Hashable, Sendable {
+        /// A sequence of objects, or arrays of them.
+        case json
+        /// A sequence of objects.
+        case jsonSequence
+        /// An object on each line, so that any line can begin a part of the input.
+        case jsonLines
+        /// Lines of which each is a document, even if blank, with all bytes before its end.
+        case text
+        case table(TableOptions)
+    }
+
     /// A run of consecutive documents.
     package struct Batch: Sendable {
         package var documents = DocumentBuffer()
@@ -27,6 +39,8 @@ package struct DocumentSplitter: Sendable {
         /// A line that begins with a bracket, and is either an array or plain text.
         case arrayStart
         case array
+        /// An object that continues after its first line.
+        case multiline
     }
 
     /// A batch is closed when it reaches this size in bytes, or this number of documents.
@@ -35,13 +49,27 @@ package struct DocumentSplitter: Sendable {
 
     /// Whether an array has begun.
     package private(set) var hasArray = false
+    /// Whether a document outside an array has had several lines.
+    package private(set) var hasMultilineDocument = false
+    /// The reason why the rest of the input cannot be read. It discards all batches that have not
+    /// been taken, and can arise in every mutating call.
+    package private(set) var failure: InputError?
     private let maxDocumentSize: Int
     private let isText: Bool
+    private let isDryRun: Bool
     private var state: State
     private var current = Batch()
     private var ready: [Batch] = []
-    /// The offset of the next byte of input.
+    /// The start of the input, while it is too short to tell a binary format; otherwise nil.
+    private var head: [UInt8]?
+    /// The converter to UTF-8; nil once it would change nothing.
+    private var decoder: TextDecoder?
+    private var table: TableReader?
+    private var isFinished = false
+    /// The offset of the next byte of input, and that of the start of its line.
     private var offset: UInt64
+    private var lineOffset: UInt64
+    /// The number of the line in which the unfinished document begins.
     private var line: Int
     /// The offset of the unfinished document, and its length including any discarded bytes.
     private var documentOffset: UInt64 = 0
@@ -50,27 +78,37 @@ package struct DocumentSplitter: Sendable {
     private var followsComma = false
     /// The bytes that follow the bracket in the state `arrayStart`. `offset` is at the bracket.
     private var opening: [UInt8] = []
-    /// Whether all input so far is a part of a byte order mark.
-    private var mayHaveByteOrderMark: Bool
+    /// Whether a line that leaves an object open is continued by the next one.
+    private var joinsLines: Bool
+    /// Whether a line has been a whole document, so that the input seems to be NDJSON.
+    private var hasSingleLineDocument = false
+    private var multiline: MultilineScanner?
 
-    private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
     private static let maxOpeningLength = 4096
 
     /// - Parameters:
     ///   - offset: The position of the first byte in a larger input; it must start a line.
     ///   - line: The number of the first line.
-    ///   - acceptsArrays: False if the input is known to be NDJSON.
-    ///   - isText: Whether every line is a document, even if blank, with all bytes before its end.
+    ///   - isDryRun: Whether the input is only checked, and yields no batches.
     package init(
-        maxDocumentSize: Int, offset: UInt64 = 0, line: Int = 1, acceptsArrays: Bool = true,
-        isText: Bool = false
+        maxDocumentSize: Int, syntax: Syntax = .json, offset: UInt64 = 0, line: Int = 1,
+        isDryRun: Bool = false
     ) {
         self.maxDocumentSize = maxDocumentSize
         self.offset = offset
         self.line = line
-        self.isText = isText
-        state = acceptsArrays && !isText ? .undecided : .lines
-        mayHaveByteOrderMark = offset == 0 && !isText
+        self.isDryRun = isDryRun
+        lineOffset = offset
+        isText = syntax == .text
+        state = syntax == .json ? .undecided : .lines
+        joinsLines = syntax == .json || syntax == .jsonSequence
+        if offset == 0 {
+            head = []
+            decoder = TextDecoder()
+        }
+        if case .table(let options) = syntax {
+            table = TableReader(options, maxRowSize: maxDocumentSize, isDryRun: isDryRun)
+        }
     }
 
     package mutating func append(_ input: [UInt8]) {
@@ -78,40 +116,23 @@ package struct DocumentSplitter: Sendable {
     }
 
     package mutating func append(_ input: UnsafeRawBufferPointer) {
-        var rest = unsafe input
-        while mayHaveByteOrderMark, let byte = unsafe rest.first {
-            guard byte == Self.byteOrderMark[Int(offset)] else {
-                restorePartialMark()
-                break
-            }
-            unsafe rest = UnsafeRawBufferPointer(rebasing: rest[1...])
-            offset += 1
-            mayHaveByteOrderMark = offset < Self.byteOrderMark.count
-        }
-        while unsafe !rest.isEmpty {
-            let count =
-                switch state {
-                case .undecided: unsafe detectFormat(rest)
-                case .lines: unsafe readLine(rest)
-                case .arrayStart: unsafe readArrayStart(rest[0])
-                case .array: unsafe readElement(rest)
-                }
-            unsafe rest = UnsafeRawBufferPointer(rebasing: rest[count...])
-        }
+        guard failure == nil else { return }
+        guard decoder != nil else { return unsafe split(input) }
+        decode(unsafe Array(input), isLast: false)
     }
 
-    /// Reads the skipped bytes again as text, because they were not a whole byte order mark.
-    private mutating func restorePartialMark() {
-        let skipped = Array(Self.byteOrderMark.prefix(Int(offset)))
-        offset = 0
-        mayHaveByteOrderMark = false
-        append(skipped)
-    }
-
-    /// Ends the input and closes the last batch.
+    /// Ends the input. The last batch is closed once the earlier ones have been taken.
     package mutating func finish() {
-        if mayHaveByteOrderMark { restorePartialMark() }
+        if failure == nil, decoder != nil { decode([], isLast: true) }
+        guard failure == nil else { return }
+        isFinished = true
+        guard table == nil else {
+            table?.finish()
+            if ready.isEmpty { convertRows() }
+            return
+        }
         if state == .arrayStart { endOpening(atLineEnd: false) }
+        if state == .multiline { endMultiline() }
         if documentLength > 0 { endDocument(endsLine: false) }
         if state == .array {
             reject(IngestError.invalidJSON, "the array has no closing bracket")
@@ -120,6 +141,90 @@ package struct DocumentSplitter: Sendable {
         current.endOffset = offset
         current.nextLine = line
         flush()
+    }
+
+    /// Checks the start of the input, and converts the input to UTF-8.
+    private mutating func decode(_ input: [UInt8], isLast: Bool) {
+        var bytes = input
+        if let start = head {
+            bytes = start + input
+            let hasLine = input.contains(UInt8(ascii: "\n"))
+            head = hasLine || isLast || bytes.count >= BinaryFormat.headSize ? nil : bytes
+            guard head == nil else { return }
+            do { try BinaryFormat.refuse(head: bytes) } catch { return fail(error) }
+            // The offsets are those of the file if its bytes need no conversion.
+            if ByteOrderMark(startOf: bytes) == .utf8 {
+                offset = UInt64(ByteOrderMark.utf8.bytes.count)
+                lineOffset = offset
+            }
+        }
+        let text: ArraySlice<UInt8>
+        do {
+            text = try decoder?.decode(bytes[...], isLast: isLast) ?? []
+        } catch {
+            return fail(InputError(error.reason))
+        }
+        if decoder?.passesInputUnchanged == true { decoder = nil }
+        unsafe text.withUnsafeBytes { unsafe split($0) }
+    }
+
+    private mutating func split(_ text: [UInt8]) {
+        unsafe text.withUnsafeBytes { unsafe split($0) }
+    }
+
+    private mutating func split(_ text: UnsafeRawBufferPointer) {
+        guard table == nil else {
+            unsafe table?.append(text)
+            if ready.isEmpty { convertRows() }
+            return
+        }
+        var rest = unsafe text
+        while unsafe !rest.isEmpty {
+            let count =
+                switch state {
+                case .undecided: unsafe detectFormat(rest)
+                case .lines: unsafe readLine(rest)
+                case .arrayStart: unsafe readArrayStart(rest[0])
+                case .array: unsafe readElement(rest)
+                case .multiline: unsafe readMultiline(rest)
+                }
+            unsafe rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+        }
+    }
+
+    private mutating func fail(_ error: InputError) {
+        failure = error
+        current = Batch()
+        ready = []
+        table = nil
+    }
+
+    /// Converts rows of a table until a batch is full, and returns whether one is. The other rows
+    /// wait, because their objects repeat the header and can be far larger than the input.
+    @discardableResult
+    package mutating func convertRows() -> Bool {
+        let count = ready.count
+        while ready.count == count {
+            let row: TableReader.Row?
+            do {
+                row = try table?.next(appendingTo: &current.documents.bytes)
+            } catch {
+                fail(error)
+                return false
+            }
+            switch row {
+            case nil:
+                if isFinished { flush() }
+                return false
+            case .rejected(let error)?: current.rejections.reject(error)
+            case .document(let first, let start)?:
+                line = first
+                documentOffset = UInt64(start)
+                addDocument(length: current.documents.bytes.count - current.documents.size)
+            }
+            endBatchIfFull(offset: UInt64(table?.offset ?? 0), line: table?.line ?? line)
+        }
+        return true
     }
 
     /// Whether the current batch has a complete document or a rejection.
@@ -134,13 +239,15 @@ package struct DocumentSplitter: Sendable {
         }
         next.documents.bytes += current.documents.bytes[current.documents.size...]
         current.documents.bytes.removeLast(next.documents.bytes.count)
-        ready.append(current)
+        if !isDryRun { ready.append(current) }
         current = next
     }
 
-    /// The size in bytes of the documents that have not been taken.
+    /// The size in bytes of the documents and rows that have not been taken.
     package var heldBytes: Int {
-        ready.reduce(current.documents.bytes.count) { $0 + $1.documents.size }
+        ready.reduce(current.documents.bytes.count + (table?.heldBytes ?? 0)) {
+            $0 + $1.documents.size
+        }
     }
 
     /// The number of complete documents that have not been taken.
@@ -149,7 +256,10 @@ package struct DocumentSplitter: Sendable {
     package var hasBatch: Bool { !ready.isEmpty }
 
     /// Removes and returns the oldest closed batch.
-    package mutating func nextBatch() -> Batch? { ready.isEmpty ? nil : ready.removeFirst() }
+    package mutating func nextBatch() -> Batch? {
+        if table != nil, ready.count == 1 { convertRows() }
+        return ready.isEmpty ? nil : ready.removeFirst()
+    }
 
     // Each of the readers returns the number of bytes that it has consumed.
 
@@ -166,6 +276,7 @@ package struct DocumentSplitter: Sendable {
             line += 1
         }
         offset += 1
+        if byte == UInt8(ascii: "\n") { lineOffset = offset }
         return 1
     }
 
@@ -173,9 +284,77 @@ package struct DocumentSplitter: Sendable {
         let end = unsafe input.bytes.lineFeedOffset(from: 0)
         unsafe extendDocument(UnsafeRawBufferPointer(rebasing: input[..<end]))
         guard end < input.count else { return end }
+        if joinsLines, beginMultiline() {
+            unsafe extendDocument(UnsafeRawBufferPointer(rebasing: input[end...end]))
+            return end + 1
+        }
+        if documentLength > 0 { hasSingleLineDocument = true }
         offset += 1
+        lineOffset = offset
         endDocument(endsLine: true)
         return end + 1
+    }
+
+    /// Returns whether the line that has just ended leaves an object or array open.
+    private mutating func beginMultiline() -> Bool {
+        guard documentLength > 0, documentLength <= maxDocumentSize else { return false }
+        let start = current.documents.size
+        var end = start + documentLength
+        while current.documents.bytes[end - 1].isJSONWhitespace { end -= 1 }
+        let last = current.documents.bytes[end - 1]
+        // The usual line of NDJSON is not scanned.
+        if last == UInt8(ascii: "}"), hasSingleLineDocument, !hasMultilineDocument { return false }
+        guard
+            current.documents.bytes[start] == UInt8(ascii: "{") || last == UInt8(ascii: "{")
+                || last == UInt8(ascii: "[")
+        else { return false }
+        multiline = MultilineScanner(
+            firstLine: current.documents.bytes[start..<end],
+            indentation: Int(documentOffset - lineOffset))
+        if multiline != nil { state = .multiline }
+        return multiline != nil
+    }
+
+    private mutating func readMultiline(_ input: UnsafeRawBufferPointer) -> Int {
+        guard var scanner = multiline else { preconditionFailure("no object is open") }
+        let (count, outcome) = unsafe scanner.scan(input.bytes)
+        multiline = scanner
+        unsafe extendDocument(UnsafeRawBufferPointer(rebasing: input[..<count]))
+        switch outcome {
+        case .open: break
+        case .closed:
+            endMultiline()
+            lineOffset = offset
+        case .interrupted where scanner.resemblesNDJSON && documentLength <= maxDocumentSize:
+            splitIntoLines()
+        case .interrupted:
+            endMultiline()
+            lineOffset = offset - UInt64(scanner.indentation)
+        }
+        return count
+    }
+
+    private mutating func endMultiline() {
+        guard let scanner = multiline else { preconditionFailure("no object is open") }
+        if scanner.hasSecondLine { hasMultilineDocument = true }
+        multiline = nil
+        state = .lines
+        addTrimmedDocument(endsLine: false)
+        line += scanner.lineCount
+        endBatchIfFull(offset: offset, line: line)
+    }
+
+    /// Reads the unfinished document again as NDJSON, whose first line is truncated.
+    private mutating func splitIntoLines() {
+        let text = Array(current.documents.bytes[current.documents.size...])
+        current.documents.bytes.removeLast(text.count)
+        offset = documentOffset
+        documentLength = 0
+        multiline = nil
+        state = .lines
+        joinsLines = false
+        split(text)
+        joinsLines = true
     }
 
     private mutating func readArrayStart(_ byte: UInt8) -> Int {
@@ -215,9 +394,9 @@ package struct DocumentSplitter: Sendable {
                 hasArray = true
             }
         } else {
-            append([UInt8(ascii: "[")])
+            split([UInt8(ascii: "[")])
         }
-        append(text)
+        split(text)
     }
 
     private mutating func readElement(_ input: UnsafeRawBufferPointer) -> Int {
@@ -253,6 +432,13 @@ package struct DocumentSplitter: Sendable {
     }
 
     private mutating func endDocument(endsLine: Bool) {
+        addTrimmedDocument(endsLine: endsLine)
+        if endsLine { line += 1 }
+        endBatchIfFull(offset: offset, line: line)
+    }
+
+    /// Adds the unfinished document without the whitespace or line end after it.
+    private mutating func addTrimmedDocument(endsLine: Bool) {
         let start = current.documents.size
         var length = documentLength
         if !isText, length <= maxDocumentSize + 1 {
@@ -265,6 +451,11 @@ package struct DocumentSplitter: Sendable {
         {
             length -= 1
         }
+        addDocument(length: length)
+    }
+
+    /// Adds the first bytes of the unfinished document, and drops the others.
+    private mutating func addDocument(length: Int) {
         if length > maxDocumentSize {
             reject(
                 IngestError.tooLarge,
@@ -275,7 +466,10 @@ package struct DocumentSplitter: Sendable {
         let excess = current.documents.bytes.count - current.documents.size
         if excess > 0 { current.documents.bytes.removeLast(excess) }
         documentLength = 0
-        if endsLine { line += 1 }
+    }
+
+    /// Notes the position after a document, and closes the batch if it is full.
+    private mutating func endBatchIfFull(offset: UInt64, line: Int) {
         current.endOffset = offset
         current.nextLine = line
         if current.documents.size >= Self.batchSize || current.documents.count >= Self.batchCount {

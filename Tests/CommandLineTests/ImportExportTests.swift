@@ -114,7 +114,7 @@ struct ImportExportTests {
         let path = try lines(4200) { "\($0),text" }
         let run = await node.run("import", path)
         let notes: [Substring] = run.errors.split(separator: "\n")
-        #expect(run.code == .partial && run.errors.contains("--format lines"))
+        #expect(run.code == .partial && run.errors.contains("--format csv"))
         #expect(notes.filter { $0.contains("\(path)") }.count == 1)
     }
 
@@ -126,19 +126,74 @@ struct ImportExportTests {
         let path = try directory.write(bytes)
         let run = await node.run("import", path)
         #expect(run.code == .failure && run.errors.contains("import --from"))
-        #expect(throws: CommandError.self) {
-            var reader = StreamReader(try ImportInput(path))
-            _ = try reader.read()
-        }
         let text = try lines(1) { "\(header) line \($0)" }
         #expect(await node.run("import", text, "--format", "lines").code == .success)
+    }
+
+    @Test("a file in a binary format is named before any file is stored")
+    func binaryFile() async throws {
+        let text = try directory.write("a\n".utf8, to: "first")
+        let packed = try directory.write([0xfd] + Array("7zXZ\0\nb\n".utf8), to: "second")
+        let run = await node.run("import", text, packed, "--format", "lines")
+        #expect(run.code == .failure && run.errors.contains("compressed with xz"), "\(run.errors)")
+        #expect(await node.run("keys", "--count").output == "0\n")
+    }
+
+    @Test("a file with a byte order mark is read in its encoding, in all of its parts")
+    func marks() async throws {
+        let text = "\u{feff}" + (1...300).map { "é \($0)\r\n" }.joined()
+        let wide: [UInt8] = text.utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }
+        for bytes in [Array(text.utf8), wide] {
+            let path = try directory.write(bytes)
+            let run = await node.run("import", path, "--format", "lines", "--part-size", "1k")
+            #expect(run.output.hasPrefix("imported 300 documents, 0 rejected"), "\(run.errors)")
+        }
+        #expect(await node.run("grep", "--total", "^é \\d+$").output == "600\n")
+    }
+
+    @Test("an indented object is one document, even after many parts of NDJSON")
+    func indentedObject() async throws {
+        let order = "{\n  \"id\": 0,\n  \"items\": [\n    {\"id\": 2, \"n\": 1}\n  ]\n}"
+        let path = try lines(300) { $0 == 299 ? order : #"{"id":\#($0)}"# }
+        let run = await node.run("import", path, "--key", "id", "--part-size", "1k")
+        #expect(run.output.hasPrefix("imported 300 documents, 0 rejected, in"), "\(run.errors)")
+        #expect(await node.run("get", "0").output.hasPrefix(order))
+        #expect(await node.run("get", "2").output.hasPrefix(#"{"id":2}"#))
+    }
+
+    @Test("repeated keys are reported, also across files")
+    func repeatedKeys() async throws {
+        let path = try lines(30) { #"{"id":\#($0 % 3)}"# }
+        let table = try directory.write("id\n2\n3\n".utf8, to: "more.CSV")
+        let run = await node.run("import", path, table, "--key", "id")
+        #expect(run.code == .success && run.errors.contains("first in line 4"), "\(run.errors)")
+        #expect(run.output.contains("30 documents, 0 rejected, 27 with a repeated key"))
+        #expect(run.output.contains("2 documents, 0 rejected, 1 with a repeated key"))
+    }
+
+    @Test("a table is checked to its end before its first row is stored")
+    func table() async throws {
+        let rows = Array(("$key;value\n" + (1...5000).map { "k\($0);1,5\n" }.joined()).utf8)
+        let path = try directory.write(rows + [0xe9, 0x3b, 0x31], to: "t.csv")
+        let refused = await node.run("import", path)
+        #expect(refused.code == .failure, "\(refused.errors)")
+        #expect(refused.errors.contains("t.csv: line 5002: the text is not UTF-8"))
+        #expect(await node.run("keys", "--count").output == "0\n")
+        try directory.write(rows.prefix(18), to: "t.csv")
+        let run = await node.run("import", path, "--key", "$key", "--numeric", "value")
+        #expect(run.code == .success, "\(run.errors)")
+        #expect(await node.run("get", "k1").output.hasPrefix(#"{"$key":"k1","value":1.5}"#))
+        let json = await node.run("import", path, "--format", "json", "--numeric", "value")
+        #expect(json.code == .failure && json.errors.contains("--numeric requires"))
     }
 
     @Test("an array is imported, with keys from a nested member")
     func array() async throws {
         let text = #"[\#n{"u":{"id":1},"id":9},\#n{"u.id":2},{"x":{"u":{"id":3}}}]"#
         let path = try directory.write(text.utf8)
-        #expect(await node.run("import", path, "--key", "u.id").errors.contains(":3: missing-key"))
+        #expect(
+            await node.run("import", path, "--key", "u.id").errors.contains(
+                ": element 3: missing-key"))
         #expect(await node.run("keys").output == "1\n2\n")
     }
 
@@ -311,7 +366,7 @@ struct ImportExportTests {
     @Test("an importer continues after the checkpoint, and waits for a part that another holds")
     func sharing() async throws {
         let path = try lines(400) { #"{"id":\#(1000 + $0)}"# }
-        let file = try ImportFile(ImportInput(path), size: 400 * 12)
+        let file = try ImportFile(InputFile(path), size: 400 * 12)
         let options = try ImportOptions(ToolRun.values("import", ["--key", "id"]).values)
         let fingerprint = options.fingerprint(content: file.digest)
         let work = ImportJob(name: "", size: file.size, fingerprint: fingerprint, partSize: 1200)

@@ -30,7 +30,7 @@ final class ImportDirectory {
     }
 
     func file(_ text: String) throws -> ImportFile {
-        try ImportFile(ImportInput(write(text.utf8)), size: text.utf8.count)
+        try ImportFile(InputFile(write(text.utf8)), size: text.utf8.count)
     }
 }
 
@@ -112,13 +112,13 @@ struct ImportFileTests {
     func compressed(_ hexadecimal: String) throws {
         let directory = try ImportDirectory()
         let member = try #require([UInt8](hexadecimal: hexadecimal))
-        var whole = StreamReader(try ImportInput(directory.write(member + member)))
+        var whole = StreamReader(try InputFile(directory.write(member + member)))
         #expect(try readAll(&whole) == Array("{}\n{}\n".utf8))
-        var cut = StreamReader(try ImportInput(directory.write(member.dropLast())))
+        var cut = StreamReader(try InputFile(directory.write(member.dropLast())))
         #expect(throws: CommandError.self) { try readAll(&cut) }
-        var text = StreamReader(try ImportInput(directory.write(Array("P*M".utf8))))
+        var text = StreamReader(try InputFile(directory.write(Array("P*M".utf8))))
         #expect(try readAll(&text) == Array("P*M".utf8))
-        var tiny = StreamReader(try ImportInput(directory.write([0x1f])))
+        var tiny = StreamReader(try InputFile(directory.write([0x1f])))
         #expect(try readAll(&tiny) == [0x1f])
     }
 

@@ -25,6 +25,7 @@ private let target: any FuzzTarget.Type = {
     case "decoders": DecoderTarget.self
     case "serializers": SerializerTarget.self
     case "documents": DocumentTarget.self
+    case "tables": TableTarget.self
     case "c": CTarget.self
     default: fatalError("FUZZ_TARGET must be one of the Makefile's FUZZ_TARGETS")
     }

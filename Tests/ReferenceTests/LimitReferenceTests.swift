@@ -56,6 +56,10 @@ struct LimitReferenceTests {
         "a finished job is kept": [count(JobIndex.maxFinished)],
         "`Idempotency-Key`": [count(IdempotentIngest.maxKeyLength)],
         "nesting of an ingested document": [count(IngestScanner.maxDepth)],
+        "columns of a table": [count(RowScanner.maxCells), size(TableHead.maxSize)],
+        "keys among which": [
+            count(ImportedKeys.maxComparedKeys), count(HTTPIngestHandler.maxComparedKeys),
+        ],
         "rules |": [count(PrefixRule.maxCount), size(PrefixRule.maxTotalSize)],
         "prefix |": [count(PrefixRule.maxPrefixLength)],
         "schema |": [size(DocumentSchema.maxSize), count(JSONValue.maxDepth)],

@@ -10,13 +10,19 @@ import GrepvineTransport
 /// reads no further while `maxBatchesInFlight` of them wait for their writes.
 struct HTTPIngestHandler: HTTPHandler {
     static let maxParameterLength = 1024
+    /// The number of keys up to which every repetition is counted.
+    static let maxComparedKeys = 40_000
     private static let maxBatchesInFlight = 6
     /// The age after which a body without a length is no longer held.
     private static let maxStreamDelay = Duration.seconds(5)
 
     /// A batch without documents that holds the request's parameters.
     private var template: IngestBatch
-    private var splitter = DocumentSplitter(maxDocumentSize: 0)
+    private var splitter: DocumentSplitter
+    /// Whether documents are written before their batch is full, if no more input is at hand. A
+    /// table of known length waits, so that an error in its first batch leaves nothing stored.
+    private var writesEarly = true
+    private var repeatedKeys = RepeatedKeyCounter(capacity: Self.maxComparedKeys / 2)
     /// The state of a request that has an `Idempotency-Key`.
     private var idempotent: IdempotentIngest?
     /// The bytes and documents of each batch in flight, by request number.
@@ -30,8 +36,12 @@ struct HTTPIngestHandler: HTTPHandler {
     private var failure: HTTPProblem?
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
-        template = try IngestBatch(parametersOf: call)
-        idempotent = try IdempotentIngest(call, template)
+        let syntax = try DocumentSplitter.Syntax(parametersOf: call)
+        template = try IngestBatch(parametersOf: call, syntax)
+        splitter = DocumentSplitter(
+            maxDocumentSize: call.context.limits.maxValueSize, syntax: syntax)
+        idempotent = try IdempotentIngest(call, template, syntax)
+        if case .table = syntax { writesEarly = call.request.framing == .chunked }
         template.scope = call.caller.ingestScope
         if case .generated = template.keys { isHolding = idempotent == nil }
     }
@@ -52,12 +62,6 @@ struct HTTPIngestHandler: HTTPHandler {
         let settings = call.context.configuration.ingest
         call.bodyLimit = settings.maxBodySize
         if idempotent != nil { call.bodyLimit = min(call.bodyLimit, settings.maxIdempotentSize) }
-        let type = call.request.header("content-type")?.lowercased() ?? ""
-        let name = String(type.prefix { $0 != ";" && $0 != " " })
-        splitter = DocumentSplitter(
-            maxDocumentSize: call.context.limits.maxValueSize,
-            acceptsArrays: !["ndjson", "jsonl", "jsonlines"].contains { name.hasSuffix($0) },
-            isText: template.isText)
     }
 
     mutating func receive(
@@ -67,9 +71,10 @@ struct HTTPIngestHandler: HTTPHandler {
             splitter.append(body)
             try checkSpace(call)
             submitBatches(&call)
+            if let failure, inFlight.isEmpty { throw failure }
             // `resume` submits the first documents even if the client sends no more for a while.
             // A yield restarts the client timeout, so a part of a document must not cause one.
-            if !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
+            if writesEarly, !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
         }
         updateReservation(&call)
     }
@@ -89,7 +94,7 @@ struct HTTPIngestHandler: HTTPHandler {
     }
 
     mutating func resume(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
-        if !isHolding, inFlight.isEmpty, idempotent == nil { splitter.flush() }
+        if writesEarly, !isHolding, inFlight.isEmpty, idempotent == nil { splitter.flush() }
         try proceed(&call, &output)
     }
 
@@ -100,6 +105,7 @@ struct HTTPIngestHandler: HTTPHandler {
             switch response {
             case .ingested(let part):
                 result.add(part)
+                for hash in part.keyHashes { repeatedKeys.add(hash) }
                 failure = failure ?? part.failure.map(HTTPProblem.retryLater)
             case .failure(let reason): failure = failure ?? HTTPProblem.retryLater(reason)
             default: throw HTTPProblem(unexpected: response)
@@ -149,7 +155,14 @@ struct HTTPIngestHandler: HTTPHandler {
 
     /// Refuses held documents that do not fit, and releases them if there is plenty of space.
     private mutating func checkSpace(_ call: HTTPCall) throws(HTTPProblem) {
-        guard isHolding else { return }
+        while isHolding {
+            let hasMoreRows = splitter.convertRows()
+            try checkHeldDocuments(call)
+            if !hasMoreRows { return }
+        }
+    }
+
+    private mutating func checkHeldDocuments(_ call: HTTPCall) throws(HTTPProblem) {
         let count = splitter.heldCount
         let isStream = call.request.framing == .chunked
         let size = splitter.heldBytes + count * template.prefix.count
@@ -181,11 +194,14 @@ struct HTTPIngestHandler: HTTPHandler {
             let number = call.submit(.ingest(batch))
             inFlight[number] = (next.documents.size, next.documents.count)
         }
+        if failure == nil, let error = splitter.failure {
+            failure = .badRequest(error.message(optionPrefix: "the parameter "))
+        }
     }
 
     /// Counts the memory that the request holds towards the `MemoryBudget`.
     private func updateReservation(_ call: inout HTTPCall) {
-        var held = splitter.heldBytes + (idempotent?.heldBytes ?? 0)
+        var held = splitter.heldBytes + repeatedKeys.heldBytes + (idempotent?.heldBytes ?? 0)
         for batch in inFlight.values { held += batch.size }
         call.holdBody(held)
     }
@@ -209,8 +225,10 @@ struct HTTPIngestHandler: HTTPHandler {
         _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) {
         let id = call.id
+        let repeatedKeys = repeatedKeys.count
         call.respond(200, &output) { json in
             result.write(to: &json)
+            if repeatedKeys > 0 { json.member("repeated_keys", repeatedKeys) }
             json.member("idempotent", isRepeated)
             json.member("request_id", id)
         }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineEngine
 import GrepvineReplication
 import GrepvineServices
@@ -43,7 +44,9 @@ struct IdempotentIngest {
     private(set) var heldBytes = 0
 
     /// Returns nil if the request has no `Idempotency-Key`.
-    init?(_ call: HTTPCall, _ parameters: IngestBatch) throws(HTTPProblem) {
+    init?(_ call: HTTPCall, _ parameters: IngestBatch, _ syntax: DocumentSplitter.Syntax)
+        throws(HTTPProblem)
+    {
         guard let key = call.request.header("idempotency-key") else { return nil }
         guard (1...Self.maxKeyLength).contains(key.utf8.count) else {
             throw .badRequest("Idempotency-Key must have 1 to \(Self.maxKeyLength) bytes")
@@ -51,7 +54,8 @@ struct IdempotentIngest {
         let user = call.caller.name
         identity = SHA256.digest(of: Array("\(user.utf8.count):\(user)\(key)".utf8))
         record = IdempotencyRecord(
-            fingerprint: SHA256.digest(of: Request.ingest(parameters).encoded()))
+            fingerprint: SHA256.digest(
+                of: Request.ingest(parameters).encoded() + syntax.fingerprint))
     }
 
     /// Whether documents may be written.

@@ -1,9 +1,10 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineJSON
 
 extension IngestBatch {
     /// Creates a batch without documents from the query of `POST /v1/ingest`.
-    init(parametersOf call: HTTPCall) throws(HTTPProblem) {
+    init(parametersOf call: HTTPCall, _ syntax: DocumentSplitter.Syntax) throws(HTTPProblem) {
         let prefix = call.parameter("prefix") ?? []
         let field = call.parameter("key")
         let limit = HTTPIngestHandler.maxParameterLength
@@ -12,11 +13,11 @@ extension IngestBatch {
         else { throw .badRequest("prefix and key may have at most \(limit) characters") }
         guard field != [] else { throw .badRequest("key must name a member of the documents") }
         self.init(prefix: prefix, keys: field.map(Keys.field) ?? .generated(stem: []))
-        let format = call.text("format") ?? "json"
-        isText = format == "lines"
-        guard isText ? field == nil : format == "json" else {
-            throw .badRequest("format must be json or lines, and key requires json")
+        isText = syntax == .text
+        guard !isText || field == nil else {
+            throw .badRequest("key cannot be used with format=lines")
         }
+        listsKeys = field != nil
         expiration = .keep
         // The parameter comes last, so it overrides the header.
         for case let text? in [call.request.header(KeyRequest.ttlHeader), call.text("ttl")] {
@@ -26,6 +27,56 @@ extension IngestBatch {
             expiration = lifetime.expiration
         }
         consistency = try call.consistency()
+    }
+}
+
+extension DocumentSplitter.Syntax {
+    private static let tableParameters = ["separator", "numeric", "decimal"]
+
+    /// Reads the query of `POST /v1/ingest`. Without `format`, the content type decides.
+    init(parametersOf call: HTTPCall) throws(HTTPProblem) {
+        let header = call.request.header("content-type")?.lowercased() ?? ""
+        let type = String(header.prefix { $0 != ";" && $0 != " " })
+        let declared: InputFormat =
+            type.hasSuffix("csv") ? .csv : type.hasSuffix("tab-separated-values") ? .tsv : .json
+        let format: InputFormat = try call.choice("format") ?? declared
+        guard format.isTable else {
+            if let name = Self.tableParameters.first(where: { call.parameter($0) != nil }) {
+                throw .badRequest("\(name) requires format=csv or format=tsv")
+            }
+            let hasNoArray = ["ndjson", "jsonl", "jsonlines"].contains { type.hasSuffix($0) }
+            self = format == .lines ? .text : hasNoArray ? .jsonSequence : .json
+            return
+        }
+        let numeric = (call.text("numeric") ?? "").split(separator: ",").map { String($0) }
+        self = .table(
+            TableOptions(
+                expectsTabs: format == .tsv, separator: try call.choice("separator"),
+                numericColumns: numeric, decimalMark: try call.choice("decimal"),
+                keyColumn: call.parameter("key")))
+    }
+
+    /// The bytes that distinguish the options of a table. Other input has none.
+    var fingerprint: [UInt8] {
+        guard case .table(let options) = self else { return [] }
+        return JSONWriter.record { json in
+            json.member("tabs", options.expectsTabs)
+            json.member("separator", options.separator?.rawValue)
+            json.member("numeric", options.numericColumns)
+            json.member("decimal", options.decimalMark?.rawValue)
+        }
+    }
+}
+
+extension HTTPCall {
+    /// Returns the value of a query parameter that is one of a few words.
+    fileprivate func choice<Choice: CaseIterable & RawRepresentable<String>>(_ name: String)
+        throws(HTTPProblem) -> Choice?
+    {
+        guard let text = text(name) else { return nil }
+        if let choice = Choice(rawValue: text) { return choice }
+        let words = Choice.allCases.map(\.rawValue).joined(separator: ", ")
+        throw .badRequest("\(name) must be one of \(words)")
     }
 }
 
@@ -57,7 +108,7 @@ extension HTTPProblem {
         return HTTPProblem(
             isDenied ? 403 : 422, isDenied ? IngestError.permissionDenied : "documents-rejected",
             "every document was rejected\(first); nothing was written"
-                + (hints ? "; " + IngestResult.formatHint("format=lines") : ""))
+                + (hints ? "; " + IngestResult.formatHint("format=") : ""))
     }
 
     /// Adds what an ingest request has written before it failed.

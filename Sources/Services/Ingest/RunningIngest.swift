@@ -67,6 +67,9 @@ package struct RunningIngest {
         do throws(IngestError) {
             var write = try parse(entry)
             try check(&write, line: entry.line, context)
+            if batch.listsKeys {
+                result.keyHashes.append(FastHash.hash(write.key.span.bytes, secret: 0))
+            }
             if deferred.isEmpty || deferred[GrepvineKey(write.key)] == nil { return write }
             postpone(write)
         } catch {

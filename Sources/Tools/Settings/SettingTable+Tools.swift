@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 
 /// The flags of `load`, `import`, `export` and `bench`.
 extension Setting {
@@ -22,15 +23,27 @@ extension Setting {
         "Maximum size of a string or of one element of a collection, up to 16m.")
 
     package static let importAndExportFlags: [Setting] = [
-        format, keyField, importTTL, restart, retryFor, maxLineSize, partSize, documents,
+        format, keyField, numericColumns, decimalMark, cellSeparator, importTTL, restart, retryFor,
+        maxLineSize, partSize, documents,
     ]
 
-    static let format = Flag<ImportOptions.Format>(
-        flag: "format", .choice(of: ImportOptions.Format.self), default: .text("json"), .load,
-        for: ["import"], "json reads NDJSON or a JSON array; lines stores each line as text.")
+    static let format = Flag<InputFormat?>(
+        flag: "format", .choice(of: InputFormat.self), .load, for: ["import"],
+        "json reads objects or an array of them, csv and tsv read a table with a header, and lines"
+            + " stores each line as text. Default: csv or tsv for a file with that extension,"
+            + " otherwise json.")
+    package static let numericColumns = Flag<[String]>(
+        flag: "numeric", .list(.text("COLUMN")), .load, for: ["import"],
+        "Columns of a table whose cells are numbers. Default: all cells are strings.")
+    static let decimalMark = Flag<TableOptions.DecimalMark?>(
+        flag: "decimal", .choice(of: TableOptions.DecimalMark.self), .load, for: ["import"],
+        "Decimal mark of the numeric columns. Default: as in their first cell with a mark.")
+    static let cellSeparator = Flag<TableOptions.Separator?>(
+        flag: "separator", .choice(of: TableOptions.Separator.self), .load, for: ["import"],
+        "Separator of a table's cells. Default: as in the header.")
     package static let keyField = Flag<RawArgument?>(
         flag: "key", .text("FIELD"), .load, for: ["import"],
-        "Member that holds each key, such as id or user.id. Default: keys are generated.")
+        "Member or column with each key, such as id or user.id. Default: keys are generated.")
     package static let importTTL = Flag<Duration?>(
         flag: "ttl", .duration(.milliseconds(1)...DurationFormat.maxDuration), .load,
         for: ["import"],

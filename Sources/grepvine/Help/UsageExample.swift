@@ -38,7 +38,8 @@ extension Command {
             .grep(.countBy), .grep(.database), .follow, .delete, .server,
         ],
         "import": [
-            .addedPrefix, .keyField, .importTTL, .consistency, .restart, .from, .migrationOverwrite,
+            .addedPrefix, .keyField, .numericColumns, .importTTL, .consistency, .restart, .from,
+            .migrationOverwrite,
             .migrationDryRun, .json, .server, .tlsDir,
         ],
         "bench": [.mode, .clients, .benchRate, .benchKeys, .seconds, .benchPatterns, .server],
@@ -86,6 +87,7 @@ extension Command {
         "backup list /backups": "show the start time, state and size of each backup",
         "import orders.ndjson --prefix orders/ --key id":
             "store each line under its id; run it again to resume",
+        "import orders.csv --key id --numeric total": "store each row of a table as an object",
         "import - --prefix logs/ --ttl 7d": "read standard input, generate keys",
         "import --from redis://10.0.0.5:6379": "copy a Redis server or cluster",
         "export orders.ndjson --prefix orders/": "save keys, values and expiry",

@@ -47,6 +47,17 @@ struct DocumentSplitterTests {
         ("[{},{", ["1:{}", "2:{", "2!invalid-json"]),
         ("[1]\n[2]\n{}", ["1:1", "2:2", "3:{}"]),
         ("[\"\(full)\",{}]", ["2:{}", "1!too-large"]),
+        ("{\n \"a\":[\n  {}\n ]\n}\n{}", ["1:{\n \"a\":[\n  {}\n ]\n}", "6:{}"]),
+        ("{}\r\n{\r\n\t\"}\":1\r\n}{\n}\n", ["1:{}", "2:{\r\n\t\"}\":1\r\n}", "4:{\n}"]),
+        ("{\"a\":[\n{},\n{}\n]}", ["1:{\"a\":[\n{},\n{}\n]}"]),
+        ("{\"a\":{}\n,\"b\":\n{}\n}", ["1:{\"a\":{}\n,\"b\":\n{}\n}"]),
+        ("x = {\n \"a\":\n {}\n}\n{}", ["1:x = {\n \"a\":\n {}\n}", "5:{}"]),
+        ("{\n \"a\":[\n  {}\n{\n}", ["1:{\n \"a\":[\n  {}", "4:{\n}"]),
+        ("{\n \"a\":[\n  {}\n", ["1:{\n \"a\":[\n  {}"]),
+        ("{\n \"\(full)\":\n {}\n}\n{}", ["5:{}", "1!too-large"]),
+        ("{\"a\":1,\n{}", ["1:{\"a\":1,", "2:{}"]), ("{\"a\n{}", ["1:{\"a", "2:{}"]),
+        ("{\"a\":\n{}\n\n{}\n{}", ["1:{\"a\":", "2:{}", "4:{}", "5:{}"]),
+        (" {\"a\":[\n {}\n {}", ["1:{\"a\":[", "2:{}", "3:{}"]),
     ]
 
     @Test("the documents do not depend on how the input arrives", arguments: inputs)
@@ -67,6 +78,51 @@ struct DocumentSplitterTests {
         #expect(first.documents.count == DocumentSplitter.batchCount)
         #expect((first.endOffset, first.nextLine) == (10 + 3 * 4096, 5 + 4096))
         #expect(!splitter.hasBatch)
+    }
+
+    /// The start of a file in hexadecimal, and a word that names its format.
+    private static let binaryStarts: [(String, String)] = [
+        ("fd377a585a00", "xz"), ("425a6839314159265359", "bzip2"), ("04224d18", "LZ4"),
+        ("1f8b08", "gzip"), ("28b52ffd", "zstd"), ("502a4d18", "zstd"), ("789c", "zlib"),
+        ("5d000080", "lzma"), ("504b0304", "zip"), ("377abcaf271c", "7z"), ("d0cf11e0", ".xls"),
+        ("5041523115", "Parquet"), ("524544495330303131fa", "RDB"),
+        ("61" + String(repeating: "00", count: 256) + "7573746172", "tar"),
+    ]
+
+    @Test("a binary format is named, and none of its lines is a document", arguments: binaryStarts)
+    func binaryFormats(_ start: String, _ name: String) throws {
+        let input = try #require([UInt8](hexadecimal: start)) + Array("\n{}\n".utf8)
+        for syntax in [DocumentSplitter.Syntax.text, .json, .table(TableOptions())] {
+            var splitter = DocumentSplitter(maxDocumentSize: 1000, syntax: syntax)
+            for byte in input { splitter.append([byte]) }
+            splitter.finish()
+            #expect(splitter.failure?.reason.contains(name) == true && !splitter.hasBatch)
+        }
+    }
+
+    @Test(
+        "text that begins like a binary format, or has NUL bytes, keeps its lines",
+        arguments: ["BZh9 up", "PK", "PAR1 ok", "x^2", "\0\0\0log", "REDIS0011 is a version"])
+    func textLikeBinary(_ line: String) {
+        var splitter = DocumentSplitter(maxDocumentSize: 100, syntax: .text)
+        splitter.append(Array((line + "\n").utf8))
+        splitter.flush()
+        let batch = splitter.nextBatch()
+        #expect(batch?.documents.bytes == Array(line.utf8))
+    }
+
+    @Test("repeated keys are counted exactly at first, and later in a sample of bounded size")
+    func repeatedKeys() {
+        var generator = SeededGenerator(seed: 1)
+        let hashes = (0..<5000).map { _ in generator.next() }
+        var few = RepeatedKeyCounter(capacity: 100)
+        for hash in Array(hashes[..<200]) + [hashes[0], hashes[199]] { few.add(hash) }
+        #expect(few.count == 2)
+        var many = RepeatedKeyCounter(capacity: 100)
+        for hash in hashes { many.add(hash) }
+        #expect(many.count == 0 && !many.isExact)
+        for hash in hashes { many.add(hash) }
+        #expect(many.count > 20 && many.heldBytes < 8000)
     }
 
     @Test("an endless line takes no more memory than the largest document")

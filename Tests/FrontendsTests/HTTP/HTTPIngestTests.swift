@@ -34,7 +34,9 @@ struct HTTPIngestTests {
         "a request that can never succeed gets 422",
         arguments: [
             ("key=id", "{}\n[]"), ("key=", "{}"), ("ttl=5", "{}"), ("ttl=0s", "{}"),
-            ("format=csv", "{}"), ("format=lines&key=id", "{}"),
+            ("format=xml", "{}"), ("numeric=n", "{}"), ("format=csv&separator=x", "a\n1"),
+            ("format=lines", "PK\u{3}\u{4}\nb\n"), ("format=csv", "a,b\n1,2\n3,\"4\n"),
+            ("format=lines&key=id", "{}"),
             ("consistency=two", "{}"), ("colour=red", "{}"), ("prefix=%FFgrepvine", "{}"),
         ])
     func hopeless(_ query: String, _ body: String) {
@@ -54,6 +56,39 @@ struct HTTPIngestTests {
             #expect(fixture.post("format=lines", body, once).has(200, #""stored":3,"#))
         }
         #expect(fixture.post("", body, once).status == 409)
+    }
+
+    @Test("a table is selected by the format or the content type, and repeated keys are counted")
+    func table() {
+        let fixture = IngestFixture(owners: 3)
+        let body = "id;n\r\na;1\r\nb;x\r\na;2,5\r\n"
+        let response = fixture.post("key=id&numeric=n", body, ["Content-Type: text/csv"])
+        #expect(response.has(200, #""stored":2,"#, #""repeated_keys":1,"#))
+        #expect(response.has(200, #""line":3,"code":"invalid-number""#))
+        #expect(fixture.stored("a")?.text == #"{"id":"a","n":2.5}"#)
+        let once = ["Idempotency-Key: k"]
+        #expect(fixture.post("format=csv", body, once).has(200, #""stored":3,"#))
+        #expect(fixture.post("format=csv&numeric=n", body, once).status == 409)
+        let refused = fixture.post("format=csv", "a;b,c\n1;2,3", ["Idempotency-Key: other"])
+        #expect(refused.has(422, "pass the parameter separator", #""stored":0,"#))
+    }
+
+    @Test("a table whose objects are far larger than its rows is stored whole, in bounded memory")
+    func wideTable() {
+        let fixture = IngestFixture(owners: 3)
+        let body = String(repeating: "n", count: 20_000) + String(repeating: "\n1", count: 150)
+        fixture.clients[0].feed(IngestFixture.request("format=csv", body))
+        #expect(fixture.nodes[0].metrics.http.bufferedBytes < 5 << 19)
+        #expect(fixture.response(of: 0).has(200, #""stored":150,"#))
+    }
+
+    @Test("indented objects are whole documents, whatever the content type")
+    func indentedObjects() {
+        let fixture = IngestFixture(TestNode())
+        let order = "{\n  \"id\": 7,\n  \"items\": [\n    {\"id\": 2}\n  ]\n}"
+        let response = fixture.post("key=id", order + "\n", ["Content-Type: application/x-ndjson"])
+        #expect(response.has(200, #""stored":1,"rejected":0"#))
+        #expect(fixture.stored("7")?.text == order && fixture.stored("2") == nil)
     }
 
     @Test("the reply stays below 4 KiB however many lines are rejected")

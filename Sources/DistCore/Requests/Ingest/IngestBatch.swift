@@ -26,6 +26,8 @@ package struct IngestBatch: Hashable, Sendable {
     /// The keys that the caller may write; nil for all keys. The front end sets it. It is not part
     /// of the encoding, so a client can neither set nor remove it.
     package var scope: KeyScope?
+    /// Whether the result has `keyHashes`. Only a front end of the same node can set it.
+    package var listsKeys = false
 
     package init(
         prefix: [UInt8], keys: Keys, expiration: GrepvineExpiration = .never,

@@ -12,6 +12,8 @@ package struct IngestResult: Hashable, Sendable {
     package var failure: GrepvineError?
     /// The errors with the lowest line numbers, in ascending order.
     package private(set) var errors: [IngestError] = []
+    /// The hashes of the keys of one batch, if it `listsKeys`. They are not part of the encoding.
+    package var keyHashes: [UInt64] = []
 
     package init(stored: Int = 0, rejected: Int = 0, errors: [IngestError] = []) {
         self.stored = stored
@@ -25,10 +27,10 @@ package struct IngestResult: Hashable, Sendable {
         return stored == 0 && !errors.isEmpty && errors.allSatisfy { codes.contains($0.code) }
     }
 
-    /// Returns the advice for such input, given the option that selects lines of text.
+    /// Returns the advice for such input, given the text before the name of a format.
     package static func formatHint(_ option: String) -> String {
-        "expected a JSON object on each line, or an array of objects; use \(option) for text or"
-            + " CSV, and `jq -c .` for indented JSON"
+        "expected JSON objects, or an array of objects; use \(option)csv for a table, and"
+            + " \(option)lines for other text"
     }
 
     package mutating func reject(_ error: IngestError) {
@@ -57,7 +59,7 @@ package struct IngestError: Error, Hashable, Sendable {
     /// The maximum length of a reason in bytes, apart from an ellipsis.
     package static let maxReasonLength = 160
 
-    /// The line of NDJSON, or the position in a JSON array, counted from 1.
+    /// The document's first line, or its position in a JSON array, counted from 1.
     package let line: Int
     /// A stable code: one of the constants below, or that of a `SchemaViolation`.
     package let code: String
@@ -75,6 +77,7 @@ package struct IngestError: Error, Hashable, Sendable {
     package static let notAnObject = "not-an-object"
     package static let missingKey = "missing-key"
     package static let invalidKey = "invalid-key"
+    package static let invalidNumber = "invalid-number"
     package static let invalidRecord = "invalid-record"
     package static let tooLarge = GrepvineError.Code.tooLarge.rawValue
     package static let permissionDenied = GrepvineError.Code.permissionDenied.rawValue

@@ -16,6 +16,8 @@ struct ImportBatch: Sendable {
     private(set) var rejections: IngestResult
     /// The hashes of the keys that the lines name. Generated keys are unique and are left out.
     private(set) var keyHashes: Set<Int> = []
+    /// Those of the documents, in their order. An export repeats keys by design, and is left out.
+    private(set) var documentKeys: [(hash: Int, line: Int)] = []
     /// Whether a line gets a generated key. The versions of such lines must ascend like the keys.
     private(set) var isOrdered = false
 
@@ -36,14 +38,14 @@ struct ImportBatch: Sendable {
         var unsent = 0
         for (index, entry) in documents.entries.enumerated() {
             let line = documents.bytes[entry.range]
-            let isRecord = !options.isText && line.withUnsafeBytes(ExportRecord.isRecord)
+            let isRecord = options.acceptsRecords && line.withUnsafeBytes(ExportRecord.isRecord)
             if !isRecord, options.keyField == nil { isOrdered = true }
             // The node reports the errors of the lines that are sent to it.
             let record = isRecord ? try? ExportRecord(parsing: Array(line)) : nil
             if let record {
                 insert(options.prefix + record.key)
             } else if !isRecord, options.keyField != nil, (try? scanner.scan(entry)) != nil {
-                insert(scanner.key)
+                documentKeys.append((insert(scanner.key), entry.line))
             }
             let needsChunks =
                 record.map {
@@ -63,7 +65,10 @@ struct ImportBatch: Sendable {
         addIngest(unsent..<documents.count, of: documents)
     }
 
-    private mutating func insert(_ key: [UInt8]) { keyHashes.insert(GrepvineKey(key).hashValue) }
+    @discardableResult
+    private mutating func insert(_ key: [UInt8]) -> Int {
+        keyHashes.insert(GrepvineKey(key).hashValue).memberAfterInsert
+    }
 
     private mutating func addIngest(_ indices: Range<Int>, of documents: DocumentBuffer) {
         guard !indices.isEmpty else { return }

@@ -6,16 +6,18 @@ import GrepvineTransport
 extension Command {
     package static let importDocuments = Command(
         "import", arguments: "[FILE…]", arity: 0...100_000,
-        summary: "Store JSON or text lines, or copy a Redis server.",
+        summary: "Store JSON, CSV or text lines, or copy a Redis server.",
         details: [
-            "Each line is a JSON object, or a record that `grepvine export` wrote. FILE may be"
-                + " a JSON array instead, or any text with --format lines. It may be"
-                + " compressed with gzip or zstd, and - is standard input. Several files are"
-                + " imported in turn, each with a summary of its own.",
-            "The import of an uncompressed file of lines is a job. The same command resumes it"
-                + " after an interruption, and with --key shares the work if it runs several times"
-                + " at once, also on other hosts. After the job has ended, the command imports the"
-                + " whole file again under the same keys. Other inputs cannot be resumed.",
+            "FILE has JSON objects, an array of them, or the records that `grepvine export` wrote."
+                + " It may instead be a table of CSV or TSV, whose header names the members, or"
+                + " any text with --format lines. It may be compressed with gzip or zstd, and - is"
+                + " standard input. Several files are imported in turn, each with a summary of its"
+                + " own.",
+            "The import of an uncompressed file with a document on each line is a job. The same"
+                + " command resumes it after an interruption, and with --key shares the work if it"
+                + " runs several times at once, also on other hosts. After the job has ended, the"
+                + " command imports the whole file again under the same keys. Tables and other"
+                + " inputs cannot be resumed.",
             "Exit code 2 means that the input could not be read or has changed, or that the"
                 + " cluster refused a batch or stayed unavailable. Code 3 means that lines were"
                 + " rejected, which are listed on standard error, that the import was interrupted"
@@ -31,10 +33,14 @@ extension Command {
         if try MigrationOptions.isRequested(by: invocation) {
             return try await Migration(invocation).run()
         }
-        // A wrong name must be noticed before any other file is stored.
-        for path in invocation.arguments { try ImportInput.checkReadable(path) }
+        // A wrong name or format must be noticed before any other file is stored.
+        for path in invocation.arguments {
+            _ = try ImportOptions(invocation.values, path: path)
+            try InputFile.checkImportable(path)
+        }
+        let keys = ImportedKeys()
         let interruption = Interruption()
-        let first = try Importer(invocation, invocation.arguments[0], interruption)
+        let first = try Importer(invocation, invocation.arguments[0], interruption, keys)
         return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
             var code = try await first.run(client)
             for path in invocation.arguments.dropFirst() {
@@ -42,7 +48,7 @@ extension Command {
                     invocation.console.warn("\(path) and any later files were not imported")
                     return .partial
                 }
-                let next = try await Importer(invocation, path, interruption).run(client)
+                let next = try await Importer(invocation, path, interruption, keys).run(client)
                 if next != .success { code = next }
             }
             return code
@@ -57,21 +63,21 @@ private struct Importer {
 
     private let invocation: Invocation
     private let options: ImportOptions
-    private let input: ImportInput
+    private let path: RawArgument
+    private let input: InputFile
+    private let keys: ImportedKeys
     private let interruption: Interruption
 
-    init(_ invocation: Invocation, _ path: RawArgument, _ interruption: Interruption)
-        throws(CommandError)
-    {
+    init(
+        _ invocation: Invocation, _ path: RawArgument, _ interruption: Interruption,
+        _ keys: ImportedKeys
+    ) throws(CommandError) {
         self.invocation = invocation
+        self.path = path
         self.interruption = interruption
-        options = ImportOptions(invocation.values)
-        if options.isText, options.keyField != nil {
-            throw CommandError("--key cannot be used with --format lines")
-        }
-        input = try ImportInput(path)
-        let head = try input.read(0..<min(16, input.regularFileSize ?? 0))
-        try input.refuseRDB(head: head[...])
+        self.keys = keys
+        options = try ImportOptions(invocation.values, path: path)
+        input = try InputFile(path)
     }
 
     func run(_ client: GrepvineClient) async throws -> ExitCode {
@@ -79,7 +85,8 @@ private struct Importer {
         let nodes = try await client.topology().members.filter { $0.state != .leaving }
         // Files under /proc have content although their size is 0.
         let size = input.regularFileSize ?? 0
-        let file = size > 0 ? try hash(size: size) : nil
+        let surveyed = size > 0 ? try survey(size: size) : nil
+        let file = surveyed?.file
         interruption.install(on: invocation.console)
         let retries = RetryPolicy(limit: invocation.values[.retryFor], isStopped: interruption.test)
         let identity = makeIdentity(of: file)
@@ -87,19 +94,17 @@ private struct Importer {
         let sender = BatchSender(
             client: client, nodes: nodes.map(\.address), template: options.emptyBatch(stem: stem),
             retries: retries)
-        let report = ImportReport(name: input.name, size: size, invocation)
+        let report = ImportReport(name: input.name, size: size, keys: keys, invocation)
         let run = ImportRun(options, sender: sender, report: report)
         let evictions = await EvictionCheck(client, invocation.console)
         let jobs = JobCalls(client: client, retries: retries)
         do {
-            let head = try input.read(0..<min(64 << 10, size))
-            var probe = DocumentSplitter(maxDocumentSize: head.count, isText: options.isText)
-            probe.append(head)
-            probe.finish()
-            guard let file, !StreamReader.isCompressed(head), !probe.hasArray else {
+            guard let file, surveyed?.hasParts == true else {
                 return try await stream(run, retries, evictions)
             }
-            let isExport = !options.isText && head.withUnsafeBytes(ExportRecord.isRecord)
+            let head = try input.readUnchanged(0..<min(64 << 10, size))
+            let start = head.dropFirst(ByteOrderMark(startOf: head)?.bytes.count ?? 0)
+            let isExport = options.acceptsRecords && start.withUnsafeBytes(ExportRecord.isRecord)
             // An export can repeat a key, whose last line must be stored last.
             let inOrder = options.keyField == nil || isExport
             return try await share(file, identity, inOrder: inOrder, run, jobs, evictions)
@@ -118,14 +123,41 @@ private struct Importer {
         }
     }
 
-    private func hash(size: Int) throws(CommandError) -> ImportFile {
+    /// Reads a regular file to hash it and to check it, before anything is stored.
+    ///
+    /// - Returns: The file, and whether each of its lines is a document that can begin a part.
+    private func survey(size: Int) throws(CommandError) -> (file: ImportFile, hasParts: Bool) {
         let console = invocation.console
         var progress = TransferProgress("MiB hashed", "MiB hashed", totalBytes: size, on: console)
         defer { progress.clear() }
-        return try ImportFile(input, size: size) { bytes in
-            progress.add(bytes: bytes)
+        let head = try input.readUnchanged(0..<min(size, BinaryFormat.headSize))
+        let isCompressed = StreamReader.isCompressed(head)
+        let isConverted = ByteOrderMark(startOf: head) ?? .utf8 != .utf8
+        var hasParts = !isCompressed && !isConverted && !options.format.isTable
+        var splitter = DocumentSplitter(
+            maxDocumentSize: options.maxLineSize, syntax: options.syntax, isDryRun: true)
+        func check(_ bytes: ArraySlice<UInt8>?) throws(CommandError) {
+            if let bytes {
+                bytes.withUnsafeBytes { splitter.append($0) }
+            } else {
+                splitter.finish()
+            }
+            if let error = splitter.failure { throw CommandError(error, in: input.name) }
+            hasParts = hasParts && !splitter.hasArray && !splitter.hasMultilineDocument
+        }
+        // Only a table or a converted text can fail after its start, and only JSON can lack parts.
+        let canFail = options.format.isTable || isConverted
+        let file = try ImportFile(input, size: size) { bytes throws(CommandError) in
+            if canFail ? !isCompressed : hasParts && !options.isText { try check(bytes[...]) }
+            progress.add(bytes: bytes.count)
             progress.show()
         }
+        if canFail, isCompressed {
+            var reader = StreamReader(try InputFile(path))
+            while let bytes = try reader.read() { try check(bytes) }
+        }
+        if canFail || hasParts { try check(nil) }
+        return (file, hasParts)
     }
 
     /// Returns the bytes from which keys and the job's ID derive. For a stream or a text file they
@@ -147,7 +179,9 @@ private struct Importer {
                     + " be stored, and this input cannot be resumed")
         }
         do {
-            let isComplete = try await run.load(&reader, from: .init(offset: 0), line: 1) {
+            let isComplete = try await run.load(
+                &reader, as: options.syntax, from: .init(offset: 0), line: 1
+            ) {
                 run.report.showProgress(documents: run.report.own.applied, bytes: input.bytesRead)
                 // Reading blocks this thread, which the batches in flight may need.
                 await Task.yield()
@@ -156,7 +190,7 @@ private struct Importer {
             if !isComplete { noteStop() }
             return await run.report.finish(job: nil, isComplete: isComplete, evictions)
         } catch {
-            noteStop()
+            if run.hasSent { noteStop() }
             throw error
         }
     }
@@ -172,7 +206,8 @@ private struct Importer {
         let job = try await jobs.open(
             work, restarts: invocation.values[.restart], report: run.report)
         let worker = ImportWorker(
-            job, file: file, run: run, jobs: jobs, hostName: invocation.console.hostName)
+            job, file: file, isText: options.isText, run: run, jobs: jobs,
+            hostName: invocation.console.hostName)
         func noteStop() {
             let job = worker.job
             let stored = job.counts.applied.counted("document", grouped: true)

@@ -16,23 +16,23 @@ struct ImportFile {
     static let blockSize = 1 << 20
 
     let size: Int
-    private let input: ImportInput
+    private let input: InputFile
     private var blocks: [Block] = []
 
     /// Reads the whole file once.
     ///
-    /// - Parameter progress: Receives the number of bytes of each block, and may throw to stop.
+    /// - Parameter inspect: Receives each block, and may throw to stop.
     init(
-        _ input: ImportInput, size: Int, progress: (Int) throws(CommandError) -> Void = { _ in }
+        _ input: InputFile, size: Int, inspect: ([UInt8]) throws(CommandError) -> Void = { _ in }
     ) throws(CommandError) {
         self.input = input
         self.size = size
         var line = 1
         for start in stride(from: 0, to: size, by: Self.blockSize) {
-            let bytes = try input.read(start..<min(size, start + Self.blockSize))
+            let bytes = try input.readUnchanged(start..<min(size, start + Self.blockSize))
             blocks.append(Block(digest: SHA256.digest(of: bytes), line: line))
             line += bytes[...].lineFeedCount
-            try progress(bytes.count)
+            try inspect(bytes)
         }
     }
 
@@ -72,7 +72,7 @@ struct ImportFile {
 
     private func block(_ index: Int) throws(CommandError) -> [UInt8] {
         let start = index * Self.blockSize
-        let bytes = try input.read(start..<min(size, start + Self.blockSize))
+        let bytes = try input.readUnchanged(start..<min(size, start + Self.blockSize))
         guard SHA256.digest(of: bytes) == blocks[index].digest else { throw input.changedError }
         return bytes
     }

@@ -1,27 +1,62 @@
 import GrepvineDistCore
+package import GrepvineDocuments
 import GrepvineJSON
 import GrepvineTransport
 
+extension InputFormat: SettingValue {}
+extension TableOptions.Separator: SettingValue {}
+extension TableOptions.DecimalMark: SettingValue {}
+
 /// The flags of `import` that determine what is stored.
 struct ImportOptions: Sendable {
-    enum Format: String, CaseIterable, SettingValue { case json, lines }
+    private static let tableFlags: [Setting] = [.numericColumns, .decimalMark, .cellSeparator]
 
     let prefix: [UInt8]
     /// The name of the member that holds each document's key; nil if keys are generated.
     let keyField: [UInt8]?
-    let isText: Bool
+    let format: InputFormat
+    /// The syntax of the whole input.
+    let syntax: DocumentSplitter.Syntax
     let timeToLive: Duration?
     let consistency: GrepvineConsistency?
     let maxLineSize: Int
 
-    init(_ values: ResolvedSettings) {
+    /// - Parameter path: The input, whose extension gives the default format.
+    init(_ values: ResolvedSettings, path: RawArgument = "-") throws(CommandError) {
         prefix = values[.addedPrefix].bytes
-        keyField = values[.keyField]?.bytes
-        isText = values[.format] == .lines
+        let keyField = values[.keyField]?.bytes
+        let format = values[.format] ?? Self.format(ofName: "\(path)")
+        self.keyField = keyField
+        self.format = format
         timeToLive = values[.importTTL]
         consistency = values[.consistency]
         maxLineSize = values[.maxLineSize]
+        guard format.isTable else {
+            if let flag = Self.tableFlags.first(where: values.isExplicit)?.flag {
+                throw CommandError("--\(flag) requires --format csv or tsv")
+            }
+            guard format == .json || keyField == nil else {
+                throw CommandError("--key cannot be used with --format lines")
+            }
+            syntax = format == .lines ? .text : .json
+            return
+        }
+        syntax = .table(
+            TableOptions(
+                expectsTabs: format == .tsv, separator: values[.cellSeparator],
+                numericColumns: values[.numericColumns], decimalMark: values[.decimalMark],
+                keyColumn: keyField))
     }
+
+    private static func format(ofName name: String) -> InputFormat {
+        var extensions = name.lowercased().split(separator: ".").dropFirst()
+        if extensions.last == "gz" || extensions.last == "zst" { extensions.removeLast() }
+        return extensions.last == "csv" ? .csv : extensions.last == "tsv" ? .tsv : .json
+    }
+
+    var isText: Bool { format == .lines }
+    /// Whether a line may be a record of `export`.
+    var acceptsRecords: Bool { format == .json }
 
     /// Returns the identity of the import of a file: a digest of its content and of these options.
     func fingerprint(content digest: [UInt8]) -> String {
@@ -45,6 +80,6 @@ struct ImportOptions: Sendable {
             keys: keyField.map { .field($0) }
                 ?? .generated(stem: Array("\(stem.hexadecimal)-".utf8)),
             expiration: timeToLive.map { .after($0) } ?? .keep, consistency: consistency,
-            acceptsRecords: !isText, isText: isText)
+            acceptsRecords: acceptsRecords, isText: isText)
     }
 }

@@ -1,5 +1,14 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineJSON
+
+/// The keys that one command has imported, from all of its inputs.
+final class ImportedKeys {
+    /// The number of keys up to which every repetition is counted.
+    static let maxComparedKeys = 300_000
+
+    var repeated = RepeatedKeyCounter(capacity: ImportedKeys.maxComparedKeys / 2)
+}
 
 /// The output of `import`: progress, rejected lines and the summary.
 final class ImportReport {
@@ -8,8 +17,14 @@ final class ImportReport {
 
     /// The counts of the lines that this process has handled.
     private(set) var own = JobCounts()
+    let name: String
+    /// Whether documents are numbered as the elements of an array, instead of by their lines.
+    var numbersElements = false
     private let invocation: Invocation
-    private let name: String
+    private let keys: ImportedKeys
+    /// The number of documents with the key of an earlier one, and the line of the first.
+    private var repeatedKeys = 0
+    private var firstRepetition: Int?
     private var progress: TransferProgress
     private var namedLines = 0
     private var hasHinted = false
@@ -17,8 +32,9 @@ final class ImportReport {
     private var errors: [JobError] = []
 
     /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
-    init(name: String, size: Int, _ invocation: Invocation) {
+    init(name: String, size: Int, keys: ImportedKeys, _ invocation: Invocation) {
         self.name = name
+        self.keys = keys
         self.invocation = invocation
         progress = TransferProgress("document", totalBytes: size, on: invocation.console)
     }
@@ -32,6 +48,16 @@ final class ImportReport {
         progress.show()
     }
 
+    /// Counts the documents whose key an earlier one had.
+    func add(keys documents: [(hash: Int, line: Int)]) {
+        for (hash, line) in documents where keys.repeated.add(UInt64(truncatingIfNeeded: hash)) {
+            repeatedKeys += 1
+            firstRepetition = firstRepetition ?? line
+        }
+    }
+
+    private var unit: String { numbersElements ? "element" : "line" }
+
     /// Counts the result of a batch and prints its rejected lines.
     ///
     /// - Parameter hints: Whether one hint replaces those lines while none has been a JSON object.
@@ -39,7 +65,7 @@ final class ImportReport {
         own.applied.add(reported: result.stored)
         own.rejected.add(reported: result.rejected)
         let isWrongFormat = hints && own.applied == 0 && result.isWrongFormat
-        let hint = isWrongFormat ? "; " + IngestResult.formatHint("--format lines") : ""
+        let hint = isWrongFormat ? "; " + IngestResult.formatHint("--format ") : ""
         for error in result.errors {
             let index = errors.firstIndex { $0.code == error.code }
             let count = (index.map { errors.remove(at: $0).count } ?? 0) + 1
@@ -48,12 +74,13 @@ final class ImportReport {
                     code: error.code, message: "line \(error.line): \(error.reason)", count: count))
             if isWrongFormat, hasHinted { continue }
             if isWrongFormat { hasHinted = true }
-            printRejection("\(name):\(error.line): \(error.code): \(error.reason)\(hint)")
+            let place = numbersElements ? " element \(error.line)" : "\(error.line)"
+            printRejection("\(name):\(place): \(error.code): \(error.reason)\(hint)")
         }
         guard !isWrongFormat, result.rejected > result.errors.count, let last = result.errors.last
         else { return }
         let count = result.rejected - result.errors.count
-        printRejection("\(name): \(count) more rejected in the batch with line \(last.line)")
+        printRejection("\(name): \(count) more rejected in the batch with \(unit) \(last.line)")
     }
 
     func takeErrors() -> [JobError] {
@@ -77,6 +104,12 @@ final class ImportReport {
                     + " the latest errors of job \(job.id) are:")
             for error in job.errors { note("\(error.worker): \(error.code): \(error.message)") }
         }
+        let repeated = (keys.repeated.isExact ? "" : "at least ") + repeatedKeys.grouped
+        if let firstRepetition {
+            note(
+                "\(name): \(repeated) of the documents repeated the key of an earlier one, first"
+                    + " in \(unit) \(firstRepetition); each key keeps its last document")
+        }
         progress.clear()
         let seconds = (progress.elapsedSeconds * 10).rounded() / 10
         let showsName = invocation.arguments.count > 1
@@ -86,14 +119,16 @@ final class ImportReport {
             json.member("complete", isComplete)
             json.member("stored", counts.applied)
             json.member("rejected", counts.rejected)
+            json.member("repeated_keys", repeatedKeys)
             json.member("stored_by_this_run", own.applied)
             json.member("seconds", seconds)
         }
         let share = counts.applied == own.applied ? "" : " (\(own.applied.grouped) by this run)"
+        let repetitions = repeatedKeys > 0 ? " \(repeated) with a repeated key," : ""
         let text: String =
             (showsName ? "\(name): " : "")
             + "imported \(counts.applied.counted("document", grouped: true))\(share),"
-            + " \(counts.rejected.grouped) rejected, in \(seconds) s"
+            + " \(counts.rejected.grouped) rejected,\(repetitions) in \(seconds) s"
             + "\(isComplete ? "" : "; the import is incomplete")\n"
         invocation.print(text, json: json)
         return isComplete && counts.rejected == 0 ? .success : .partial

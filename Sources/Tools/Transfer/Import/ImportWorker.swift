@@ -1,6 +1,7 @@
 import Glibc
 import Grepvine
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineTransport
 
 /// One importer of a file's job: claims parts, imports their lines and writes checkpoints, until
@@ -12,15 +13,19 @@ final class ImportWorker {
     /// The job, as of the latest reply.
     private(set) var job: Job
     private let file: ImportFile
+    private let syntax: DocumentSplitter.Syntax
     private let run: ImportRun
     private let jobs: JobCalls
     /// The start of the names of this host's workers, which end with their process IDs.
     private let hostPrefix: String
     private let name: String
 
-    init(_ job: Job, file: ImportFile, run: ImportRun, jobs: JobCalls, hostName: String) {
+    init(
+        _ job: Job, file: ImportFile, isText: Bool, run: ImportRun, jobs: JobCalls, hostName: String
+    ) {
         self.job = job
         self.file = file
+        syntax = isText ? .text : .jsonLines
         self.run = run
         self.jobs = jobs
         hostPrefix = String(decoding: hostName.utf8.prefix(40), as: UTF8.self) + ":"
@@ -79,7 +84,7 @@ final class ImportWorker {
                 position.offset = lines.offset
                 defer { position = run.position }
                 var due = SystemClock.instant() + Self.checkpointInterval
-                isDone = try await run.load(&lines, from: position, line: lines.line) {
+                isDone = try await run.load(&lines, as: syntax, from: position, line: lines.line) {
                     showProgress(of: lease)
                     if SystemClock.instant() >= due {
                         isHeld = try await report(run.position, .checkpoint, under: lease)

@@ -6,13 +6,12 @@ struct StreamReader: ImportSource {
         [(magic: [0x1f, 0x8b], coding: .gzip), (magic: [0x28, 0xb5], coding: .zstd)]
         + SkippableFrame.magics.map { (magic: $0, coding: StreamDecoder.Coding.zstd) }
 
-    private let input: ImportInput
+    private let input: InputFile
     private var isDecided = false
-    private var isAtStart = true
     private var decoder: StreamDecoder?
     private var buffered: ArraySlice<UInt8> = []
 
-    init(_ input: ImportInput) { self.input = input }
+    init(_ input: InputFile) { self.input = input }
 
     static func isCompressed(_ head: [UInt8]) -> Bool { coding(of: head[...]) != nil }
 
@@ -22,11 +21,7 @@ struct StreamReader: ImportSource {
 
     mutating func read() throws(CommandError) -> ArraySlice<UInt8>? {
         while true {
-            if let bytes = try takeBuffered() {
-                if isAtStart { try input.refuseRDB(head: bytes) }
-                isAtStart = false
-                return bytes
-            }
+            if let bytes = try takeBuffered() { return bytes }
             guard let more = try input.readAvailable() else { return try finish() }
             guard !more.isEmpty else { return [] }
             buffered = (Array(buffered) + more)[...]

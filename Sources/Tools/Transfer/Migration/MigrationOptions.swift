@@ -5,7 +5,8 @@ import GrepvineTransport
 struct MigrationOptions: Sendable {
     /// The flags of `import` that apply only to a file.
     private static let fileFlags: [Setting] = [
-        .format, .keyField, .importTTL, .restart, .maxLineSize, .partSize,
+        .format, .keyField, .numericColumns, .decimalMark, .cellSeparator, .importTTL, .restart,
+        .maxLineSize, .partSize,
     ]
     private static let noSource = CommandError("`import` needs a FILE or --from URL")
 
