@@ -4,7 +4,7 @@ import GrepvineDocuments
 @testable import GrepvineSearch
 
 /// An oracle for JSON filters, which builds a tree with a parser of its own and selects lists of
-/// values. It shares only the parser of paths with the code under test.
+/// values. It shares only the parser of paths and `ContainerShape` with the code under test.
 enum JSONTree {
     case object([(name: [UInt8], value: JSONTree)])
     case array([JSONTree])
@@ -98,12 +98,12 @@ enum JSONTree {
             uniqueKeysWithValues: zip(#""\/bfnrt"#.utf8, "\"\\/\u{8}\u{c}\n\r\t".utf8))
     }
 
-    /// Evaluates an expression that the fast path supports.
-    func satisfies(_ expression: JSONExpression) -> Bool {
+    /// Evaluates an expression that the fast path supports; nil if that depends on malformed JSON.
+    func satisfies(_ expression: JSONExpression) -> Bool? {
         switch expression {
-        case .not(let inner): !satisfies(inner)
-        case .and(let left, let right): satisfies(left) && satisfies(right)
-        case .or(let left, let right): satisfies(left) || satisfies(right)
+        case .not(let inner): satisfies(inner).map { !$0 }
+        case .and(let left, let right): Self.any([satisfies(left), satisfies(right)], is: false)
+        case .or(let left, let right): Self.any([satisfies(left), satisfies(right)], is: true)
         case .exists(let query): satisfies(path: query.onePassPath())
         case .comparison(.query(let query), let comparison, .literal(let value)):
             satisfies(path: query.onePassPath((comparison, value)))
@@ -111,23 +111,42 @@ enum JSONTree {
         }
     }
 
-    private func satisfies(path: JSONPath?) -> Bool {
-        guard let path else { preconditionFailure("the oracle lacks this kind of path") }
-        let selected = path.steps.reduce([self]) { values, step in values.flatMap { $0[step] } }
-        return selected.contains { value in path.condition.map(value.satisfies) ?? true }
+    private static func any(_ results: [Bool?], is decisive: Bool) -> Bool? {
+        if results.contains(decisive) { return decisive }
+        return results.contains(nil) ? nil : !decisive
     }
 
-    private subscript(step: JSONPath.Step) -> [JSONTree] {
+    private func satisfies(path: JSONPath?) -> Bool? {
+        guard let path else { preconditionFailure("the oracle lacks this kind of path") }
+        var isPartial = false
+        var selected = [self]
+        for step in path.steps { selected = selected.flatMap { $0.select(step, &isPartial) } }
+        let holds = selected.contains { value in path.condition.map(value.satisfies) ?? true }
+        return !holds && isPartial ? nil : holds
+    }
+
+    private func select(_ step: JSONPath.Step, _ isPartial: inout Bool) -> [JSONTree] {
         switch (step, self) {
         case (.name(let name), .object(let members)):
-            members.filter { $0.name == name }.suffix(1).map(\.value)
-        case (.child, .object(let members)): members.map(\.value)
-        case (.child, .array(let elements)): elements
-        case (.index(let index), .array(let elements)): Array(elements.dropFirst(index).prefix(1))
-        case (_, .scalar(.text(let text))) where text.first { $0 > 32 } != UInt8(ascii: "\""):
-            JSONTree(text)?[step] ?? []
-        case (.descendant(let name), _): self[.name(name)] + self[.child].flatMap { $0[step] }
-        default: []
+            return members.filter { $0.name == name }.suffix(1).map(\.value)
+        case (.child, .object(let members)): return members.map(\.value)
+        case (.child, .array(let elements)): return elements
+        case (.index(let index), .array(let elements)):
+            return Array(elements.dropFirst(index).prefix(1))
+        case (_, .scalar(.text(let text))):
+            if text.first(where: { $0 > 32 }) != UInt8(ascii: "\""), let inner = JSONTree(text) {
+                return inner.select(step, &isPartial)
+            }
+            let shape = text.withUnsafeBytes { ContainerShape($0) }
+            var isMalformed = shape.isOpened
+            if case .descendant = step { isMalformed = shape.hasName }
+            if isMalformed || shape.isEnclosed && text.contains(0xff) { isPartial = true }
+            return []
+        case (.descendant(let name), _):
+            var selected = select(.name(name), &isPartial)
+            for child in select(.child, &isPartial) { selected += child.select(step, &isPartial) }
+            return selected
+        default: return []
         }
     }
 
