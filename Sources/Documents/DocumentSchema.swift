@@ -10,7 +10,10 @@ package struct DocumentSchema: Sendable {
 
     /// The schema's JSON text without whitespace.
     package let text: String
-    private let root: SchemaNode
+    /// Whether the schema has the keyword `format`, which a reader may mistake for a check.
+    package let namesFormat: Bool
+    /// The subschemas; the last is the root.
+    private let nodes: [SchemaNode.Shared]
 
     package static let acceptingAll = DocumentSchema(
         text: "true", root: SchemaNode(acceptsAll: true))
@@ -18,14 +21,15 @@ package struct DocumentSchema: Sendable {
 
     private init(text: String, root: SchemaNode) {
         self.text = text
-        self.root = root
+        namesFormat = false
+        nodes = [SchemaNode.Shared(root)]
     }
 
     /// Compiles a schema.
     ///
     /// - Throws: The position in the schema of an unsupported keyword or an invalid value.
     package init(_ json: [UInt8]) throws(SchemaViolation) {
-        var reader = try JSONReader(document: json, maxDepth: Self.maxDepth)
+        let reader = try JSONReader(document: json, maxDepth: Self.maxDepth)
         let compact = reader.compacted(json.indices)
         guard compact.count <= Self.maxSize else {
             throw SchemaViolation(
@@ -33,7 +37,9 @@ package struct DocumentSchema: Sendable {
                 "the schema is \(compact.count) bytes without whitespace, the limit is"
                     + " \(Self.maxSize)")
         }
-        root = try SchemaNode(from: &reader)
+        let compiled = try SchemaCompiler.compile(reader)
+        nodes = compiled.nodes
+        namesFormat = compiled.namesFormat
         text = String(decoding: compact, as: UTF8.self)
     }
 
@@ -45,6 +51,6 @@ package struct DocumentSchema: Sendable {
     package func apply(to bytes: [UInt8], in range: Range<Int>? = nil) throws(SchemaViolation)
         -> [UInt8]?
     {
-        try SchemaValidator.apply(root, to: bytes, in: range ?? bytes.indices)
+        try SchemaValidator.apply(nodes.count - 1, of: nodes, to: bytes, in: range ?? bytes.indices)
     }
 }

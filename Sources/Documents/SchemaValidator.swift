@@ -3,39 +3,90 @@ import GrepvineDistCore
 /// One pass over a document that normalises it and checks it against a schema.
 ///
 /// Changes replace ranges of the original in ascending order, so all other bytes stay as they are,
-/// and an unchanged document needs no output.
+/// and an unchanged document needs no output. A value is read again only if several alternatives
+/// of `anyOf` allow its type.
 struct SchemaValidator {
     /// The limit on the bytes that defaults add to one document.
     static let maxGrowth = 1 << 20
 
+    private let nodes: [SchemaNode.Shared]
     private var reader: JSONReader
     /// The changed document up to the position `copied` of the original.
     private var output: [UInt8] = []
     private var copied: Int
     private var growth = 0
+    /// The bytes of objects and arrays that alternatives may still read in vain. Without a limit,
+    /// nested alternatives would take exponential time.
+    private var retryBudget: Int
 
     /// Returns the changed form of the document in `range`; nil if it is valid as it is.
-    static func apply(_ schema: SchemaNode, to bytes: [UInt8], in range: Range<Int>)
-        throws(SchemaViolation) -> [UInt8]?
-    {
+    static func apply(
+        _ schema: Int, of nodes: [SchemaNode.Shared], to bytes: [UInt8], in range: Range<Int>
+    ) throws(SchemaViolation) -> [UInt8]? {
         let reader = try JSONReader(
             document: bytes, in: range, maxDepth: DocumentSchema.maxDocumentDepth)
-        var validator = Self(reader: reader, copied: range.lowerBound)
+        var validator = Self(
+            nodes: nodes, reader: reader, copied: range.lowerBound,
+            retryBudget: 16 * range.count + (256 << 10))
         try validator.checkValue(schema)
         guard validator.copied > range.lowerBound else { return nil }
         return validator.output + bytes[validator.copied..<range.upperBound]
     }
 
-    private mutating func checkValue(_ schema: SchemaNode.Child?) throws(SchemaViolation) {
-        if let schema { try checkValue(schema.node) } else { reader.skipValue() }
+    private mutating func checkValue(_ position: Int?) throws(SchemaViolation) {
+        guard let position else {
+            reader.skipValue()
+            return
+        }
+        let schema = nodes[position]
+        let token = reader.nextValue()
+        guard allows(token, schema.node.types) else {
+            throw Self.wrongType(of: token, schema.node.types)
+        }
+        if schema.node.alternatives.isEmpty {
+            try check(token, schema.node)
+        } else {
+            try check(token, againstAnyOf: schema.node.alternatives)
+        }
     }
 
-    private mutating func checkValue(_ schema: SchemaNode) throws(SchemaViolation) {
-        let token = reader.nextValue()
-        try checkType(of: token, schema.types)
+    private mutating func check(_ token: JSONReader.Token, againstAnyOf alternatives: [Int])
+        throws(SchemaViolation)
+    {
+        let candidates = alternatives.filter { allows(token, nodes[$0].node.types) }
+        if candidates.count == 1 {
+            let schema = nodes[candidates[0]]
+            return try check(token, schema.node)
+        }
+        let start = (reader: reader, output: output.count, copied: copied, growth: growth)
+        for candidate in candidates {
+            let schema = nodes[candidate]
+            do { return try check(token, schema.node) } catch {
+                if token == .object || token == .array {
+                    // A failed attempt has a cost even if it has read nothing.
+                    retryBudget -= reader.offset - start.reader.offset + 8
+                }
+                guard retryBudget >= 0 else {
+                    throw Self.violation("too many alternatives would have to be tried (anyOf)")
+                }
+                reader = start.reader
+                output.removeLast(output.count - start.output)
+                copied = start.copied
+                growth = start.growth
+            }
+        }
+        throw Self.violation("the value satisfies none of the alternatives (anyOf)")
+    }
+
+    /// Checks the value that begins with `token`, whose type the schema allows.
+    private mutating func check(_ token: JSONReader.Token, _ schema: SchemaNode)
+        throws(SchemaViolation)
+    {
         if let constants = schema.constants, token != .string {
             var lookahead = reader
             guard constants.contains(try SchemaConstant(token, from: &lookahead)) else {
+                // The budget for alternatives counts what has been read.
+                reader = lookahead
                 throw Self.notListed
             }
         }
@@ -48,22 +99,28 @@ struct SchemaValidator {
         }
     }
 
-    private func checkType(of token: JSONReader.Token, _ types: SchemaNode.Types)
-        throws(SchemaViolation)
+    private func allows(_ token: JSONReader.Token, _ types: SchemaNode.Types) -> Bool {
+        types.contains(Self.kind(of: token))
+            || token == .number && types.contains(.integer) && JSONNumber(reader.token).isInteger
+    }
+
+    private static func kind(of token: JSONReader.Token) -> SchemaNode.Types {
+        switch token {
+        case .object: .object
+        case .array: .array
+        case .string: .string
+        case .number: .number
+        case .bool: .boolean
+        case .null: .null
+        }
+    }
+
+    private static func wrongType(of token: JSONReader.Token, _ types: SchemaNode.Types)
+        -> SchemaViolation
     {
-        let type: SchemaNode.Types =
-            switch token {
-            case .object: .object
-            case .array: .array
-            case .string: .string
-            case .number: .number
-            case .bool: .boolean
-            case .null: .null
-            }
-        if types.contains(type) { return }
-        if type == .number, types.contains(.integer), JSONNumber(reader.token).isInteger { return }
-        guard !types.isEmpty else { throw Self.violation("the schema allows no value here") }
-        throw Self.violation("expected \(types.description), found \(type.description) (type)")
+        guard !types.isEmpty else { return violation("the schema allows no value here") }
+        let found = Self.kind(of: token)
+        return violation("expected \(types.description), found \(found.description) (type)")
     }
 
     private mutating func checkObject(_ schema: SchemaNode) throws(SchemaViolation) {
@@ -104,7 +161,7 @@ struct SchemaValidator {
         return schema.properties.firstIndex { $0.name == name }
     }
 
-    private mutating func checkMember(_ schema: SchemaNode.Child?) throws(SchemaViolation) {
+    private mutating func checkMember(_ schema: Int?) throws(SchemaViolation) {
         let atName = reader
         do { try checkValue(schema) } catch { throw error.inside(atName.string) }
     }
@@ -178,13 +235,19 @@ struct SchemaValidator {
     }
 
     private func checkNumber(_ schema: SchemaNode) throws(SchemaViolation) {
-        guard schema.minimum != nil || schema.maximum != nil else { return }
+        guard schema.hasBounds else { return }
         let number = JSONNumber(reader.token)
         if let minimum = schema.minimum, number < minimum.value {
             throw Self.violation("the number is below \(minimum.text) (minimum)")
         }
         if let maximum = schema.maximum, number > maximum.value {
             throw Self.violation("the number is above \(maximum.text) (maximum)")
+        }
+        if let bound = schema.exclusiveMinimum, number <= bound.value {
+            throw Self.violation("the number is not above \(bound.text) (exclusiveMinimum)")
+        }
+        if let bound = schema.exclusiveMaximum, number >= bound.value {
+            throw Self.violation("the number is not below \(bound.text) (exclusiveMaximum)")
         }
     }
 

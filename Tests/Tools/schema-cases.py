@@ -46,6 +46,8 @@ def constant(kind):
 def schema(normalises, depth=2):
     if sometimes(0.08):
         return sometimes(0.7)
+    if depth and not normalises and sometimes(0.2):
+        return {"anyOf": [schema(False, depth - 1) for _ in range(random.randint(1, 3))]}
     kind = random.choice(TYPES[2:] + ["object"] * 3 * depth + TYPES if depth else TYPES[4:])
     result = {}
     if sometimes(0.7):
@@ -58,9 +60,9 @@ def schema(normalises, depth=2):
     for keyword, limit in zip(keywords.get(kind, []), [3, 6]):
         if sometimes(0.5):
             result[keyword] = random.randrange(limit)
-    for keyword in ["minimum", "maximum"]:
+    for keywords in [["minimum", "exclusiveMinimum"], ["maximum", "exclusiveMaximum"]]:
         if sometimes(0.5 if kind in ("number", "integer") else 0.05):
-            result[keyword] = random.choice(NUMBERS)
+            result[random.choice(keywords)] = random.choice(NUMBERS)
     if kind == "array":
         result["items"] = schema(normalises, depth - 1)
     if kind == "object":
@@ -89,6 +91,8 @@ def document(rules):
     """A value that resembles what the schema asks for."""
     if not isinstance(rules, dict) or sometimes(0.08):
         return value()
+    if "anyOf" in rules:
+        return document(random.choice(rules["anyOf"]))
     if "const" in rules or "enum" in rules:
         return random.choice(rules.get("enum") or [rules["const"]]) if sometimes(0.8) else value()
     if "properties" in rules:
@@ -144,7 +148,7 @@ def main():
     sys.stdout.reconfigure(encoding="utf-8")
     for number in range(int(sys.argv[2])):
         rules = schema(normalises=number % 2 == 1)
-        written = text(rules)
+        written = text({"$ref": "#/$defs/a", "$defs": {"a": rules}} if sometimes() else rules)
         for _ in range(10):
             item = document(rules)
             stored = normal(rules, item)

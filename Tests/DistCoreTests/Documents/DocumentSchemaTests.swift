@@ -31,6 +31,17 @@ struct DocumentSchemaTests {
             (#"{"const":"é"}"#, #""\u00e9""#, #""e\u0301""#),
             (#"{"const":{"a":1,"b":2}}"#, #"{"b":2,"a":1}"#, #"{"a":1,"a":1,"b":2}"#),
             (#"{"enum":[1,2],"const":2}"#, "2", "1"),
+            (#"{"exclusiveMinimum":0}"#, "1e-999", "0.0"), (#"{"exclusiveMaximum":1}"#, "0.9", "1"),
+            (#"{"anyOf":[{"type":"integer"},{"minimum":5}]}"#, "5.5", "4.5"),
+            (#"{"anyOf":[{"required":["a"]},{"required":["b"]}]}"#, #"{"b":1}"#, #"{"c":1}"#),
+            (##"{"type":"array","items":{"$ref":"#"}}"##, "[[[]],[]]", "[[[1]]]"),
+            (##"{"$ref":"#/$defs/a~1%20~0","$defs":{"a/ ~":{"type":"null"}}}"##, "null", "1"),
+            (
+                ##"""
+                {"$schema": "http://json-schema.org/draft-07/schema#", "title": "A",
+                 "allOf": [{"$ref": "#/definitions/A"}], "definitions": {"A": {"required": ["a"]}}}
+                """##, #"{"a":1}"#, "{}"
+            ),
         ])
     func limits(schema: String, accepted: String, rejected: String) throws {
         #expect(try Self.outcome(schema, accepted.utf8) == "unchanged")
@@ -76,6 +87,60 @@ struct DocumentSchemaTests {
         #expect(try Self.outcome(schema, document.utf8) == stored)
     }
 
+    /// The output of Pydantic 2 for a model with nested, optional, dated and recursive fields.
+    private static let generated = ##"""
+        {"$defs": {
+          "Address": {"properties": {"city": {"title": "City", "type": "string"},
+            "zip": {"anyOf": [{"type": "string"}, {"type": "null"}], "default": null}},
+            "required": ["city"], "title": "Address", "type": "object"},
+          "User": {"properties": {
+            "born": {"format": "date-time", "title": "Born", "type": "string"},
+            "home": {"anyOf": [{"$ref": "#/$defs/Address"}, {"type": "null"}], "default": null},
+            "kids": {"items": {"$ref": "#/$defs/User"}, "title": "Kids", "type": "array"}},
+            "required": ["born"], "title": "User", "type": "object"}},
+         "$ref": "#/$defs/User"}
+        """##
+
+    @Test(
+        "a generated schema checks nested and optional members",
+        arguments: [
+            (#"{"born":"2026-01-02T03:04:05","home":null}"#, "unchanged"),
+            (#"{"born":"","home":{"city":"a"}}"#, #"{"born":"","home":{"city":"a","zip":null}}"#),
+            (#"{"born":1}"#, "/born: expected string, found number (type)"),
+            (#"{"born":"","home":1}"#, "/home: expected null or object, found number (type)"),
+            (#"{"born":"","home":{}}"#, "/home/city: the member is missing (required)"),
+            (#"{"born":"","kids":[{}]}"#, "/kids/0/born: the member is missing (required)"),
+        ])
+    func generatedSchema(document: String, expected: String) throws {
+        #expect(try Self.outcome(Self.generated, document.utf8) == expected)
+    }
+
+    @Test("only the alternative that accepts a value normalises it")
+    func alternatives() throws {
+        let schema = ##"""
+            {"items": {"anyOf": [
+              {"properties": {"s": {"x-trim": true}, "kind": {"const": 1}}},
+              {"properties": {"kind": {"const": 2}, "d": {"$ref": "#/$defs/d", "default": {}}}}]},
+             "$defs": {"d": {"properties": {"n": {"default": 0}}}}}
+            """##
+        #expect(
+            try Self.outcome(schema, #"[{"s":" a","kind":1},{"s":" a","kind":2}]"#.utf8)
+                == #"[{"s":"a","kind":1},{"s":" a","kind":2,"d":{"n":0}}]"#)
+        #expect(
+            try Self.outcome(schema, #"[{"kind":3}]"#.utf8)
+                == "/0: the value satisfies none of the alternatives (anyOf)")
+    }
+
+    @Test("nested alternatives take no exponential time")
+    func nestedAlternatives() throws {
+        let branch = ##"{"type":"array","items":{"$ref":"#"}}"##
+        let schema = #"{"anyOf":[\#(branch),\#(branch)]}"#
+        let open = String(repeating: "[", count: DocumentSchema.maxDocumentDepth)
+        let close = String(repeating: "]", count: DocumentSchema.maxDocumentDepth)
+        #expect(try Self.outcome(schema, (open + close).utf8) == "unchanged")
+        #expect(try Self.outcome(schema, (open + "1" + close).utf8).contains("too many"))
+    }
+
     @Test("depth, encoding and the growth by defaults are limited")
     func hostileDocuments() throws {
         #expect(try Self.outcome("true", repeatElement(0x5b, count: 100_000)).contains("of 128"))
@@ -90,8 +155,21 @@ struct DocumentSchemaTests {
         "a schema is refused with the position of what is not supported",
         arguments: [
             (#"{"items":{"pattern":"a"}}"#, #"/items/pattern: the keyword "pattern" is not"#),
-            (#"{"properties":{"a":{"$ref":"b"}}}"#, "/properties/a/$ref: the keyword"),
-            (#"{"format":"date"}"#, "/format: the keyword"), (#"{"x-trimm":true}"#, "/x-trimm: "),
+            (#"{"properties":{"a":{"$ref":"b"}}}"#, "/properties/a/$ref: expected a reference"),
+            (##"{"items":{"$ref":"#/$defs/a"}}"##, "/items/$ref: the reference leads to no"),
+            (##"{"$ref":"#"}"##, "the schema refers only to itself"),
+            (##"{"items":{"$ref":"#","maxItems":1}}"##, "/items/maxItems: the keyword is not"),
+            (##"{"items":{"$id":"a","items":{"$ref":"#"}}}"##, "/items/items/$ref: the keyword"),
+            (#"{"allOf":[{},{}]}"#, "/allOf: "), (#"{"anyOf":[]}"#, "/anyOf: expected an array"),
+            (#"{"anyOf":[{},{"not":{}}]}"#, "/anyOf/1/not: the keyword"),
+            (#"{"exclusiveMinimum":true}"#, "/exclusiveMinimum: expected a number"),
+            (#"{"$schema":"http://json-schema.org/draft-04/schema#"}"#, "/$schema: "),
+            (##"{"properties":{"a":{"$ref":"#","default":{}}}}"##, "defaults add further"),
+            (
+                ##"{"const":[],"items":{"$ref":"#/$defs/a"},"$defs":{"a":{"x-trim":true}}}"##,
+                "enum and const cannot apply"
+            ),
+            (#"{"x-trimm":true}"#, "/x-trimm: "),
             (#"{"items":[{}]}"#, "/items: expected a schema"), (#"{"type":"int"}"#, "/type: "),
             (#"{"maxLength":-1}"#, "/maxLength: "), (#"{"required":["a","a"]}"#, "/required: "),
             (#"{"type":"null","type":"null"}"#, "/type: the member occurs more than once"),
