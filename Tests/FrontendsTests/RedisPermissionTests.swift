@@ -41,6 +41,18 @@ struct RedisPermissionTests {
         }
     }
 
+    @Test("a rule may deny a command that only other servers have, but no misspelled one")
+    func missingCommands() throws {
+        let rules = "-debug -shutdown -config|rewrite -function|load -ft.search"
+        let client = node.user("~* +@all " + rules)
+        #expect(client.run("SET a 1") == "+OK\r\n")
+        #expect(try node.admin.value("ACL LIST").elements?.last?.text?.hasSuffix(rules) == true)
+        for rule in ["-flushal", "-config|sett", "+debug", "-@search"] {
+            #expect(node.admin.run("ACL SETUSER u \(rule)").hasPrefix("-ERR"), "\(rule)")
+        }
+        #expect(MissingCommands.names.filter(RedisCommandNames.contains) == [])
+    }
+
     @Test(
         "every subcommand in a command's help has a rule",
         arguments: ["acl", "client", "cluster", "command", "config", "latency", "slowlog"])

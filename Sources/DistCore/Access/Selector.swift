@@ -211,15 +211,18 @@ extension Selector {
     private mutating func addCommands(_ rule: String, isCommand: (String) -> Bool) throws(RuleError)
     {
         let name = String(decoding: rule.utf8.dropFirst(), as: UTF8.self)
+        let isAllowed = rule.utf8.first == UInt8(ascii: "+")
         var target: Target?
         if name.utf8.first == UInt8(ascii: "@") {
             target = CommandCategories(name: String(name.dropFirst())).map(Target.categories)
-        } else if name.utf8.allSatisfy({ $0 > 32 && $0 != UInt8(ascii: ")") }), isCommand(name) {
+        } else if name.utf8.allSatisfy({ $0 > 32 && $0 != UInt8(ascii: ")") }),
+            isCommand(name) || !isAllowed && MissingCommands.contains(name)
+        {
             target = .command(name)
         }
         guard let target else { throw RuleError(rule, "Unknown command or category name in ACL") }
         commands.removeAll { $0.target == target }
-        commands.append(CommandGrant(target: target, isAllowed: rule.utf8.first == 43))
+        commands.append(CommandGrant(target: target, isAllowed: isAllowed))
     }
 
     private mutating func setDatabases(_ list: ArraySlice<UInt8>, _ rule: String) throws(RuleError)
