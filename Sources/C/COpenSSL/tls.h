@@ -1,6 +1,7 @@
 // Wrappers for the TLS calls of OpenSSL that are macros.
 #pragma once
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
@@ -34,6 +35,48 @@ static inline SSL_CTX *grepvine_tls_context_create(void) {
     }
     SSL_CTX_free(context);
     return 0;
+}
+
+/// Trusts the certificates in PEM text. Returns 1 if it has any.
+static inline int grepvine_tls_trust(SSL_CTX *context, BIO *text) {
+    STACK_OF(X509_INFO) *items = PEM_X509_INFO_read_bio(text, 0, 0, (void *)"");
+    int count = 0;
+    for (int index = 0; index < sk_X509_INFO_num(items); index++) {
+        X509 *certificate = sk_X509_INFO_value(items, index)->x509;
+        if (!certificate) continue;
+        if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context), certificate) != 1) {
+            count = 0;
+            break;
+        }
+        count++;
+    }
+    sk_X509_INFO_pop_free(items, X509_INFO_free);
+    return count > 0;
+}
+
+/// Presents the first certificate in PEM text, with the others as its chain. Returns 1 on success.
+static inline int grepvine_tls_use_chain(SSL_CTX *context, BIO *text) {
+    X509 *certificate = PEM_read_bio_X509_AUX(text, 0, 0, (void *)"");
+    int result = certificate && SSL_CTX_use_certificate(context, certificate) == 1;
+    X509_free(certificate);
+    while (result && (certificate = PEM_read_bio_X509(text, 0, 0, (void *)""))) {
+        result = SSL_CTX_add1_chain_cert(context, certificate) == 1;
+        X509_free(certificate);
+    }
+    // OpenSSL reports the end of the text as an error.
+    if (!result || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) return 0;
+    ERR_clear_error();
+    return 1;
+}
+
+/// Uses the key in PEM text, which must belong to the certificate. Returns 1 on success.
+static inline int grepvine_tls_use_key(SSL_CTX *context, BIO *text) {
+    // Without a password, OpenSSL would ask on the terminal for that of an encrypted key.
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(text, 0, 0, (void *)"");
+    int result = key && SSL_CTX_use_PrivateKey(context, key) == 1
+        && SSL_CTX_check_private_key(context) == 1;
+    EVP_PKEY_free(key);
+    return result;
 }
 
 /// Makes the handshake verify that the server's certificate is for `host`, a DNS name or an IP

@@ -148,14 +148,9 @@ package struct CertificateDirectory: Sendable {
     }
 
     private func read(_ name: String) throws(CertificateError) -> String {
-        guard let file = fopen("\(path)/\(name)", "re") else {
-            throw Self.failure("\(path)/\(name)")
+        do { return String(decoding: try PEMFile.read("\(path)/\(name)"), as: UTF8.self) } catch {
+            throw CertificateError(error.description)
         }
-        defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 1 << 20)
-        let count = fread(&bytes, 1, bytes.count, file)
-        guard ferror(file) == 0 else { throw Self.failure("\(path)/\(name)") }
-        return String(decoding: bytes[..<count], as: UTF8.self)
     }
 
     private static func failure(_ path: String) -> CertificateError {

@@ -1,5 +1,4 @@
 import COpenSSL
-import CPOSIX
 
 /// Loaded certificates and protocol settings, for both accepted and outbound connections.
 package final class TLSContext: @unchecked Sendable {
@@ -14,10 +13,8 @@ package final class TLSContext: @unchecked Sendable {
         }
         self.pointer = pointer
         self.configuration = configuration
-        // Without a callback, OpenSSL would ask on the terminal for the password of a key.
-        SSL_CTX_set_default_passwd_cb(pointer) { _, _, _, _ in -1 }
         try Self.load(configuration.caFile, as: "a CA certificate") {
-            SSL_CTX_load_verify_locations(pointer, $0, nil)
+            grepvine_tls_trust(pointer, $0)
         }
         switch (configuration.certificateFile, configuration.keyFile) {
         case (nil, nil): break
@@ -25,11 +22,10 @@ package final class TLSContext: @unchecked Sendable {
         case (nil, let file?): throw TLSError(file: file, reason: "no certificate is given for it")
         case (let certificate?, let key?):
             try Self.load(certificate, as: "a certificate") {
-                SSL_CTX_use_certificate_chain_file(pointer, $0)
+                grepvine_tls_use_chain(pointer, $0)
             }
             try Self.load(key, as: "the unencrypted key of \(certificate)") {
-                SSL_CTX_use_PrivateKey_file(pointer, $0, SSL_FILETYPE_PEM) == 1
-                    ? SSL_CTX_check_private_key(pointer) : 0
+                grepvine_tls_use_key(pointer, $0)
             }
         }
     }
@@ -37,16 +33,20 @@ package final class TLSContext: @unchecked Sendable {
     deinit { SSL_CTX_free(pointer) }
 
     private static func load(
-        _ file: String, as kind: String, _ body: (String) -> Int32
+        _ file: String, as kind: String, _ body: (OpaquePointer) -> Int32
     ) throws(TLSError) {
-        let code = grepvine_check_readable(file)
-        guard code == 0 else { throw TLSError(file: file, reason: errorText(-code)) }
-        ERR_clear_error()
-        guard body(file) == 1 else {
-            throw TLSError(
-                file: file, reason: "not usable as \(kind) in PEM format (\(TLSError.takeReason()))"
-            )
+        // The final line feed gives an empty file an address.
+        let text = try PEMFile.read(file) + [UInt8(ascii: "\n")]
+        let result: Int32 = text.withUnsafeBytes {
+            guard let input = BIO_new_mem_buf($0.baseAddress, Int32($0.count)) else { return 0 }
+            defer { BIO_free(input) }
+            return body(input)
         }
+        guard result == 1 else {
+            let reason = ERR_peek_error() == 0 ? "none found" : TLSError.takeReason()
+            throw TLSError(file: file, reason: "not usable as \(kind) in PEM format (\(reason))")
+        }
+        ERR_clear_error()
     }
 
     /// Checks that other nodes with the same CA would accept this certificate as a node's, in both
@@ -85,6 +85,7 @@ package final class TLSContext: @unchecked Sendable {
     /// Whether this certificate is valid for `host`, a DNS name or an IP address.
     package func covers(host: String) -> Bool {
         guard let certificate = SSL_CTX_get0_certificate(pointer) else { return false }
+        let host = host.last == "." ? String(host.dropLast()) : host
         let flags = UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
         return X509_check_ip_asc(certificate, host, 0) == 1
             || X509_check_host(certificate, host, 0, flags, nil) == 1

@@ -33,7 +33,9 @@ final class TLSStream {
             return
         }
         SSL_set_connect_state(ssl)
-        if grepvine_tls_expect_host(ssl, host) != 1 { fail("\"\(host)\" is not a host name") }
+        // A certificate names an absolute host without its final dot.
+        let name = host.last == "." ? String(host.dropLast()) : host
+        if grepvine_tls_expect_host(ssl, name) != 1 { fail("\"\(host)\" is not a host name") }
     }
 
     deinit {

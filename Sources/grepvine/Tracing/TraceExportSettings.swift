@@ -47,6 +47,11 @@ struct TraceExportSettings: Sendable {
         do { _ = try TLSContext(GrepvineTLSConfiguration(caFile: caFile)) } catch {
             throw CommandError("\(source): \(error)")
         }
+        // libcurl opens this file itself.
+        let mark = ByteOrderMark(startOf: try console.readFile(RawArgument(caFile), 16 << 20))
+        if let mark, mark != .utf8 {
+            throw CommandError("\(source): \(caFile) is in \(mark.rawValue); save it as UTF-8")
+        }
     }
 
     private static func parse(_ endpoint: String, source: String) throws(CommandError)
