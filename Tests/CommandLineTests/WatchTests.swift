@@ -95,7 +95,7 @@ struct WatchTests {
         ] as [([UInt8], String)])
     func escaping(bytes: [UInt8], expected: String) {
         var output: [UInt8] = []
-        ChangePrinter.appendEscaped(bytes, to: &output)
+        TerminalText.append(bytes[...], as: .field, to: &output)
         #expect(output == Array(expected.utf8))
     }
 }

@@ -124,7 +124,8 @@ extension Invocation {
     }
 
     fileprivate func print(_ rows: [[String]], json: (inout JSONWriter) -> Void) {
-        print(TextTable.text(rows, leftAligned: 4), json: JSONWriter.line(json))
+        let cells = rows.map { $0.map(console.output.inline) }
+        print(TextTable.text(cells, leftAligned: 4), json: JSONWriter.line(json))
     }
 
     /// Prints the result of a change, and names the nodes that have not confirmed it.

@@ -44,7 +44,7 @@ extension StoredEntry {
             for field in [contentType.recordName, "\(value.count)", lifetime] {
                 bytes += (field + String(repeating: " ", count: max(1, 10 - field.count))).utf8
             }
-            ChangePrinter.appendEscaped(key.bytes, to: &bytes)
+            TerminalText.append(key.bytes[...], as: .field, to: &bytes)
             return bytes + [.lineFeed]
         }
         return JSONWriter.record { json in

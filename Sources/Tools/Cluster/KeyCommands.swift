@@ -11,8 +11,8 @@ extension Command {
     package static let get = Command(
         "get", arguments: "KEY", summary: "Print the value of a key.",
         details: [
-            "Prints the exact bytes of the value. On a terminal, a newline is added if"
-                + " the value does not end with one. Exit code 1 means that the key does not"
+            "Prints the exact bytes of the value. On a terminal, control characters are escaped and"
+                + " a final newline is added. Exit code 1 means that the key does not"
                 + " exist, and 3 that --decode could not read all of the value."
         ]
     ) { invocation in
@@ -47,6 +47,11 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let value = try ValueArgumentReader.bytes(invocation.arguments[1], invocation.console)
+        if values[.contentType] == .json, let mark = ByteOrderMark(startOf: value) {
+            throw CommandError(
+                "the value begins with a byte order mark of \(mark.rawValue), which JSON does not"
+                    + " allow; nothing was written; without --type json it is stored as it is")
+        }
         if values[.contentType] == .json, try !JSONFilter("$").matches(value.span.bytes) {
             throw CommandError("the value is not valid JSON; nothing was written")
         }

@@ -81,7 +81,13 @@ extension Command {
             while !pages.isFinished, !output.isClosed {
                 let keys = try await pages.next(KeyOperations(client))
                 count += keys.count
-                if !counts { for key in keys { output.write(bytes: key.bytes + [end]) } }
+                for key in keys where !counts {
+                    var name = output.isTerminal ? [] : key.bytes
+                    if output.isTerminal {
+                        TerminalText.append(key.bytes[...], as: .line, to: &name)
+                    }
+                    output.write(formatted: name + [end])
+                }
             }
             return pages.outcome(found: count > 0)
         }

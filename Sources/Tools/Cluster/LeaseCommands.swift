@@ -110,9 +110,10 @@ private struct ListedLease {
         func text(_ time: GrepvineTime?) -> String {
             time.map { String($0.rfc3339.prefix(19)) + "Z" } ?? "-"
         }
-        let name = Job.printable("\(GrepvineKey(lease.name))") + (isNameComplete ? "" : "…")
+        let name = TerminalText.line("\(GrepvineKey(lease.name))") + (isNameComplete ? "" : "…")
         return [
-            name, state, Job.printable(client ?? "-"), text(lease.acquiredAt), text(lease.expiry),
+            name, state, TerminalText.line(client ?? "-"), text(lease.acquiredAt),
+            text(lease.expiry),
         ]
     }
 

@@ -16,9 +16,12 @@ extension Command {
         let console = invocation.console
         let members = try await invocation.cluster.use { try await $0.memberStatuses() }
         let color = console.usesColor(invocation.values[.color])
-        invocation.print(
-            MemberFormatter.table(members, invocation.layout, color: color),
-            json: JSONWriter.line(encoding: members))
+        if invocation.values[.json] {
+            console.output.write(JSONWriter.line(encoding: members))
+        } else {
+            let table = MemberFormatter.table(members, invocation.layout, color: color)
+            console.output.write(formatted: table.utf8)
+        }
         return .success
     }
 
@@ -30,7 +33,8 @@ extension Command {
             try await $0.explain(invocation.key)
         }
         invocation.print(
-            KeyPlacementFormatter.text(placement, invocation.layout),
+            KeyPlacementFormatter.text(
+                placement, invocation.layout, inline: invocation.console.output.inline),
             json: JSONWriter.line(encoding: placement))
         return .success
     }
@@ -54,7 +58,7 @@ enum MemberFormatter {
                 "\(member.recoveringPartitions)", "\(member.incarnation)", "\(member.accusers)",
                 member.roundTripTime.map(milliseconds) ?? "-",
                 member.clockText ?? "-",
-            ]
+            ].map(TerminalText.line)
         }
         return layout.table(columns, rows, leftAligned: 3, split: 7) { row, text in
             guard color else { return text }
@@ -80,10 +84,13 @@ enum MemberFormatter {
 }
 
 enum KeyPlacementFormatter {
-    static func text(_ placement: KeyPlacement, _ layout: TextLayout = .standard) -> String {
+    static func text(
+        _ placement: KeyPlacement, _ layout: TextLayout = .standard,
+        inline: (String) -> String = { $0 }
+    ) -> String {
         // The key is one word, so that its spaces are kept.
         let fields = [
-            ("key", ["\(placement.key)"]), ("slot", ["\(placement.slot.number)"]),
+            ("key", [inline("\(placement.key)")]), ("slot", ["\(placement.slot.number)"]),
             ("partition", ["\(placement.partition.number)"]), ("epoch", ["\(placement.epoch)"]),
             ("route", placement.route.split(separator: " ").map(String.init)),
         ]

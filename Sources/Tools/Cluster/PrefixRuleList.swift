@@ -7,12 +7,14 @@ struct PrefixRuleList: Sendable {
 
     subscript(prefix: [UInt8]) -> PrefixRule? { entries.first { $0.prefix == prefix }?.rule }
 
-    var text: String {
+    func text(for output: BufferedOutput) -> String {
         let rows = entries.map { prefix, rule in
             let schema = rule.validation.map {
                 $0.schema.map { "\($0.utf8.count) bytes" } ?? "any value"
             }
-            return ["\(GrepvineKey(prefix))", rule.lifetime?.text ?? "-", schema ?? "-"]
+            return [
+                output.inline("\(GrepvineKey(prefix))"), rule.lifetime?.text ?? "-", schema ?? "-",
+            ]
         }
         return TextTable.text([["prefix", "ttl", "schema"]] + rows, leftAligned: 3)
     }
@@ -43,10 +45,11 @@ struct EffectiveRule {
         if lifetime == nil, validation == nil { return nil }
     }
 
-    var text: String {
+    func text(for output: BufferedOutput) -> String {
         let ttl = lifetime.map { "ttl (from \($0.prefix)): \($0.value.text)" }
         let schema = validation.map { "schema (from \($0.prefix)): \($0.value.schema ?? "none")" }
-        return "\(ttl ?? "ttl: never")\n\(schema ?? "schema: none")\n"
+        return [ttl ?? "ttl: never", schema ?? "schema: none"].map { output.inline($0) + "\n" }
+            .joined()
     }
 
     var json: String {

@@ -51,7 +51,7 @@ extension Command {
         details: ["With --json, the list includes the schemas."]
     ) { invocation in
         let list = try await invocation.cluster.use { try await $0.prefixRules() }
-        invocation.print(list.text, json: list.json)
+        invocation.print(list.text(for: invocation.console.output), json: list.json)
         return .success
     }
 
@@ -65,7 +65,7 @@ extension Command {
         guard let rule = EffectiveRule(of: key, in: list) else {
             throw CommandError("no rule applies to \(GrepvineKey(key))", .negative)
         }
-        invocation.print(rule.text, json: rule.json)
+        invocation.print(rule.text(for: invocation.console.output), json: rule.json)
         return .success
     }
 }
@@ -89,7 +89,11 @@ extension Invocation {
             try require(rule.validation == nil, "--schema and --any-value cannot be used together")
             let json = try console.readText(path, limit: Console.maxSettingsFileSize)
             do {
-                rule.validation = .schema(try DocumentSchema(json).text)
+                let schema = try DocumentSchema(json)
+                rule.validation = .schema(schema.text)
+                if schema.namesFormat {
+                    console.warn("`format` is an annotation, so any string satisfies it")
+                }
             } catch {
                 throw CommandError("\(path.inputName): \(error.reason)")
             }
@@ -104,7 +108,8 @@ extension Invocation {
     {
         let topology = try await client.change(topology: .rule(prefix: prefix, rule))
         var rollout = SettingRollout(
-            name: "the rule for \(GrepvineKey(prefix))", topology: topology)
+            name: "the rule for \(console.output.inline("\(GrepvineKey(prefix))"))",
+            topology: topology)
         await rollout.wait(client, timeout: values[.timeout])
         return rollout
     }

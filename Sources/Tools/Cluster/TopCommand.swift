@@ -33,7 +33,7 @@ extension Invocation {
             }
             let top = TopKeys(latest, prefix: prefix)
             let text = top.rateTable + TopKeys(walk, prefix: prefix).sizeTables
-            if isLive { console.output.write("\u{1b}[H\u{1b}[2J") }
+            if isLive { console.output.write(formatted: "\u{1b}[H\u{1b}[2J".utf8) }
             console.output.write(values[.json] ? top.json : text)
             let isWritten = console.output.flush()
             let warning = walk.warning ?? latest.warning
@@ -64,7 +64,9 @@ extension TopKeys {
     }
 
     private static func name(_ key: GrepvineKey) -> String {
-        key.bytes.isEmpty ? "(none)" : Job.printable(BinaryExcerpt.escaping(key.bytes[...]))
+        var text: [UInt8] = []
+        TerminalText.append(key.bytes[...], as: .line, to: &text)
+        return text.isEmpty ? "(none)" : String(decoding: text, as: UTF8.self)
     }
 
     private static func rounded(_ number: Double) -> String { "\((number * 10).rounded() / 10)" }

@@ -1,8 +1,9 @@
 import Glibc
+import GrepvineDistCore
 import GrepvineTransport
 
 /// A buffered output stream that writes to a file descriptor, or to memory in tests. It has a
-/// single writer.
+/// single writer. On a terminal it escapes control characters; a pipe or file gets the exact bytes.
 ///
 /// `@unchecked Sendable`: the buffer and the flags are only accessed under `lock`.
 package final class BufferedOutput: @unchecked Sendable {
@@ -43,6 +44,17 @@ package final class BufferedOutput: @unchecked Sendable {
     package func write(_ text: String) { write(bytes: text.utf8) }
 
     package func write(bytes: some Collection<UInt8>) {
+        guard isTerminal else { return write(formatted: bytes) }
+        var escaped: [UInt8] = []
+        TerminalText.append(Array(bytes)[...], as: .lines, to: &escaped)
+        write(formatted: escaped)
+    }
+
+    /// Returns a key or name for use within a line, in which a terminal shows no line break of it.
+    package func inline(_ text: String) -> String { isTerminal ? TerminalText.line(text) : text }
+
+    /// Writes bytes with the command's own control sequences. The caller escapes foreign text.
+    func write(formatted bytes: some Collection<UInt8>) {
         lock.withLock {
             pending.append(contentsOf: bytes)
             if pending.count >= Self.bufferSize { drain() }

@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineDistCore
 import GrepvineTransport
 
 /// A command's access to its process environment: output streams, environment variables, host name
@@ -27,10 +28,23 @@ package struct Console: Sendable {
             onInterrupt: { ShutdownSignals.install(stop: $0) })
     }
 
-    /// Writes one line to standard error and flushes it.
+    /// The start of a message that replaces the progress line of a terminal.
+    private static let eraseLine = Array("\r\u{1b}[K".utf8)
+
+    /// Writes one message to standard error and flushes it. On a terminal, a message continues only
+    /// on indented lines, so that the text that it quotes cannot pass for another message.
     package func printMessage(_ message: String, terminator: String = "\n") {
-        errors.write(message + terminator)
-        _ = errors.flush()
+        defer { _ = errors.flush() }
+        guard errors.isTerminal else { return errors.write(message + terminator) }
+        let text = Array(message.utf8)
+        var bytes = text.starts(with: Self.eraseLine) ? Self.eraseLine : []
+        let lines = text[bytes.count...].split(
+            separator: .lineFeed, omittingEmptySubsequences: false)
+        for (index, line) in lines.enumerated() {
+            if index > 0 { bytes += (line.starts(with: "  ".utf8) ? "\n" : #"\n"#).utf8 }
+            TerminalText.append(line, as: .line, to: &bytes)
+        }
+        errors.write(formatted: bytes + terminator.utf8)
     }
 
     /// Writes a diagnostic to standard error, after the name of the program.
@@ -41,7 +55,8 @@ package struct Console: Sendable {
 
     /// Asks a question on the terminal, and throws unless the answer is yes.
     package func confirm(_ question: String) throws(CommandError) {
-        printMessage("\(question) [y/N]", terminator: " ")
+        errors.write("\(question) [y/N] ")
+        _ = errors.flush()
         try require(
             ["y", "yes"].contains(readLine()?.lowercased()), "not confirmed; nothing was changed")
     }

@@ -98,14 +98,16 @@ struct GrepRun {
         }
         return summary.counts.reduce(into: [UInt8]()) { bytes, group in
             bytes += "\(group.count)\(request.query.grouping == .total ? "" : " ")".utf8
-            ChangePrinter.appendEscaped(group.value, to: &bytes)
+            TerminalText.append(group.value[...], as: .field, to: &bytes)
             bytes.append(.lineFeed)
         }
     }
 
     /// Writes out `bytes`, flushing immediately only on a terminal.
     private func writeOutput(_ bytes: inout [UInt8]) {
-        if !request.isQuiet { console.output.write(bytes: bytes) }
+        if !request.isQuiet {
+            console.output.write(printed: bytes, isJSON: request.style.format == .json)
+        }
         bytes.removeAll(keepingCapacity: true)
         if console.output.isTerminal { _ = console.output.flush() }
     }

@@ -141,3 +141,10 @@ extension GrepHit {
         return hit
     }
 }
+
+extension BufferedOutput {
+    /// Writes the output of a printer, which escapes the text between its colours, but not JSON.
+    func write(printed bytes: [UInt8], isJSON: Bool) {
+        if isJSON { write(bytes: bytes) } else { write(formatted: bytes) }
+    }
+}

@@ -53,6 +53,8 @@ struct GrepStyle: Sendable {
     var hidesBinaryLines = false
     /// Whether a line that is not ordinary text is printed as a `BinaryExcerpt`.
     var escapesBinaryLines = false
+    /// Whether keys and lines go to a terminal, so that their control characters are escaped.
+    private(set) var escapesControls = false
     /// Whether a heading, a listed key or a count is followed by the encodings of its hit.
     private(set) var showsEncodings = false
     var matchSeparator = Array(":".utf8)
@@ -83,6 +85,7 @@ extension GrepStyle {
         // Each object of --fields stands alone on its line, unless a flag asks for more.
         let hasFields = values.isGiven(.grep(.fields))
         let isTerminal = console.output.isTerminal && !hasFields
+        escapesControls = console.output.isTerminal
         let isPretty = values[.pretty]
         perMatch = values[.vimgrep]
         columns = values[.column] ?? perMatch

@@ -14,8 +14,18 @@ struct LinePrinter {
 
     func print(key: GrepvineKey, to bytes: inout [UInt8]) {
         if style.color { bytes += GrepColors.key }
-        bytes += key.bytes
+        append(key.bytes[...], as: .line, to: &bytes)
         if style.color { bytes += GrepColors.reset }
+    }
+
+    private func append(
+        _ text: ArraySlice<UInt8>, as layout: TerminalText.Layout = .lines, to bytes: inout [UInt8]
+    ) {
+        if style.escapesControls {
+            TerminalText.append(text, as: layout, to: &bytes)
+        } else {
+            bytes += text
+        }
     }
 
     func print(_ line: GrepHit.Line, of key: GrepvineKey, to bytes: inout [UInt8]) {
@@ -84,7 +94,7 @@ struct LinePrinter {
             highlight(withoutLineEnding(trimmed), matches, to: &bytes)
             bytes += style.lineEnd
         } else {
-            bytes += trimmed
+            append(trimmed, to: &bytes)
             if trimmed.last != .lineFeed { bytes += style.lineEnd }
         }
     }
@@ -100,7 +110,8 @@ struct LinePrinter {
     private func withoutLineEnding(_ text: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
         guard text.last == .lineFeed else { return text }
         let rest = text.dropLast()
-        return style.endsLinesWithCRLF && rest.last == 13 ? rest.dropLast() : rest
+        let dropsReturn = style.endsLinesWithCRLF || style.escapesControls
+        return dropsReturn && rest.last == 13 ? rest.dropLast() : rest
     }
 
     /// Appends `text` with its matches highlighted. Adjacent matches share one escape sequence.
@@ -114,17 +125,17 @@ struct LinePrinter {
             if match.lowerBound > position {
                 if isHighlighting { bytes += GrepColors.reset }
                 isHighlighting = false
-                bytes += text[position..<match.lowerBound]
+                append(text[position..<match.lowerBound], to: &bytes)
                 position = match.lowerBound
             }
             if !isHighlighting, position < text.endIndex { bytes += GrepColors.match }
             isHighlighting = true
             let end = min(match.upperBound, text.endIndex)
-            bytes += text[position..<end]
+            append(text[position..<end], to: &bytes)
             position = end
         }
         if isHighlighting { bytes += GrepColors.reset }
-        bytes += text[position...]
+        append(text[position...], to: &bytes)
     }
 }
 
@@ -148,7 +159,7 @@ extension LinePrinter {
         if style.color, !matches.isEmpty {
             highlight(shown, matches, to: &bytes)
         } else {
-            bytes += shown
+            append(shown, to: &bytes)
         }
         if count == 0 {
             bytes += " [... omitted end of long line]".utf8

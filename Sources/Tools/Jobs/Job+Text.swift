@@ -116,8 +116,7 @@ extension Job {
 
     /// Replaces control characters, because other users' text reaches an administrator's terminal.
     static func printable(_ text: String) -> String {
-        let safe = text.unicodeScalars.map { $0.properties.generalCategory == .control ? "?" : $0 }
-        return String(String.UnicodeScalarView(safe))
+        TerminalText.line(text)
     }
 }
 

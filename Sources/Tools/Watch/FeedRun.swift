@@ -128,7 +128,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
                 cursor: cursor, isCaughtUp: batch.isCaughtUp,
                 missingPartitions: batch.missingPartitions)
         }
-        console.output.write(bytes: bytes)
+        console.output.write(printed: bytes, isJSON: printer?.isJSON == true)
         try require(console.output.flush(), "cannot write to standard output")
         // An idle feed writes nothing, so no write would detect a closed pipe.
         return !console.output.isClosed && (printer == nil || !console.output.hasLostReader)

@@ -46,41 +46,11 @@ struct ChangePrinter: FeedPrinter {
             bytes += "\(change.kind)\t\(change.version)".utf8
             for field in [change.key.bytes, change.value].compactMap(\.self) {
                 bytes.append(UInt8(ascii: "\t"))
-                Self.appendEscaped(field, to: &bytes)
+                TerminalText.append(field[...], as: .field, to: &bytes)
             }
             bytes.append(.lineFeed)
         case .flush(let version): bytes += "flush\t\(version)\n".utf8
         case .hit, .move, .gap, .endOfExisting: break
-        }
-    }
-
-    /// Appends text that can neither end a field or line nor control a terminal.
-    static func appendEscaped(_ text: [UInt8], to bytes: inout [UInt8]) {
-        var rest = text[...]
-        while let first = rest.first {
-            let length = printableLength(at: rest)
-            switch first {
-            case UInt8(ascii: "\\"): bytes += #"\\"#.utf8
-            case UInt8(ascii: "\t"): bytes += #"\t"#.utf8
-            case UInt8(ascii: "\n"): bytes += #"\n"#.utf8
-            case UInt8(ascii: "\r"): bytes += #"\r"#.utf8
-            case _ where length == 0: bytes += [first].printable.utf8
-            default: bytes += rest.prefix(length)
-            }
-            rest.removeFirst(max(1, length))
-        }
-    }
-
-    /// Returns the length of the first character, or 0 if it is invalid UTF-8, a control character,
-    /// a line separator or a change of the writing direction.
-    private static func printableLength(at text: ArraySlice<UInt8>) -> Int {
-        var decoder = UTF8()
-        var iterator = text.makeIterator()
-        guard case .scalarValue(let scalar) = decoder.decode(&iterator) else { return 0 }
-        switch scalar.value {
-        case 0..<0x20, 0x7f...0x9f, 0x61c, 0x200e, 0x200f, 0x2028...0x202e, 0x2066...0x2069:
-            return 0
-        default: return UTF8.width(scalar)
         }
     }
 }
