@@ -100,6 +100,14 @@ extension GrepvineServerConfiguration {
         if let seed = node.seeds.first(where: { $0.port == 0 }) {
             throw invalid("the seed \(seed) has no port")
         }
+        let texts: KeyValuePairs<String, String?> = [
+            "node.name": node.name, "node.cluster": node.cluster, "node.zone": node.zone,
+            "node.host": node.host, "dataDirectory": dataDirectory,
+        ]
+        for case (let name, let text?) in texts {
+            guard let problem = SettingText.problem(in: text) else { continue }
+            throw invalid("\(name) is \(text.debugDescription); \(problem)")
+        }
         if node.cluster.isEmpty { throw invalid("node.cluster is empty") }
         let limits = node.limits
         let rebalance = node.rebalance

@@ -9,7 +9,7 @@ import Testing
 struct FlagTests {
     private static func samples(of kind: SettingKind) -> [String] {
         switch kind {
-        case .text, .name, .raw, .host: ["a"]
+        case .text, .name, .raw, .pairs, .host: ["a"]
         case .toggle: ["true", "false"]
         case .integer(let range): ["\(range.lowerBound)", "\(range.upperBound)"]
         case .bytes(let range): [ByteSizeFormat.text(range.upperBound)]

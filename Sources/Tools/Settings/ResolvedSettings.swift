@@ -52,11 +52,11 @@ package struct ResolvedSettings: Sendable {
         throws(CommandError)
     {
         let parts = setting.kind.parts(of: argument).map(setting.kind.canonical)
-        for part in parts where !setting.kind.accepts(part) {
-            let shown = setting.isSecret ? "…" : "\(part)"
-            let expected = part.text == nil ? "UTF-8" : setting.kind.expectedDescription
+        for part in parts {
+            guard let problem = setting.problem(with: part) else { continue }
+            let shown = setting.isSecret ? "…" : TerminalText.line("\(part)")
             throw CommandError(
-                "\(origin.source(of: setting)): invalid value `\(shown)`; expected \(expected)")
+                "\(origin.source(of: setting)): invalid value `\(shown)`; \(problem)")
         }
         if case .flag(let flag) = origin {
             flagOrder.append(setting)
@@ -165,6 +165,21 @@ extension ResolvedSettings {
     /// Names the source of a setting's value, for an error message.
     package func source(of setting: Setting) -> String {
         (origin(of: setting) ?? .defaultValue).source(of: setting)
+    }
+}
+
+extension Setting {
+    /// Returns why one value is invalid; nil if it is valid.
+    fileprivate func problem(with part: RawArgument) -> String? {
+        guard kind.accepts(part) else {
+            guard let text = part.text else { return "expected UTF-8" }
+            let cause = SettingText.problem(in: text).map { ", but \($0)" } ?? ""
+            return "expected \(kind.expectedDescription)\(cause)"
+        }
+        // A flag without a key holds data, such as a pattern or a key prefix.
+        guard key != nil, kind.isFreeText else { return nil }
+        return isSecret
+            ? SettingText.invisibleCharacter(in: "\(part)") : SettingText.problem(in: "\(part)")
     }
 }
 

@@ -11,6 +11,8 @@ package indirect enum SettingKind: Hashable, Sendable {
     /// Arbitrary bytes, such as a key, key prefix or file name. The associated value is the
     /// placeholder shown in help.
     case raw(String)
+    /// `NAME=VALUE` pairs in the format of OpenTelemetry, which the setting's reader checks.
+    case pairs
     /// A boolean. Its flag needs no value, and `--no-NAME` turns it off.
     case toggle
     case integer(ClosedRange<Int>)
@@ -51,6 +53,7 @@ package indirect enum SettingKind: Hashable, Sendable {
         switch self {
         case .text(let name), .raw(let name): name
         case .name: "NAME"
+        case .pairs: "NAME=VALUE,…"
         case .toggle: nil
         case .integer(0...65_535), .integer(1...65_535): "PORT"
         case .integer: "NUMBER"
@@ -72,7 +75,7 @@ package indirect enum SettingKind: Hashable, Sendable {
     /// A description of the valid values, phrased to follow "expected" in an error message.
     package var expectedDescription: String {
         switch self {
-        case .text, .raw: "text"
+        case .text, .raw, .pairs: "text"
         case .name: "text of 1 to 64 bytes"
         case .toggle: "true or false"
         case .integer(let range):
@@ -113,6 +116,14 @@ package indirect enum SettingKind: Hashable, Sendable {
         return argument.text.map(accepts) ?? false
     }
 
+    /// Whether a value is a name, a path or other text that has no syntax to catch a mistake.
+    var isFreeText: Bool {
+        switch elementKind {
+        case .text, .raw, .name: true
+        default: false
+        }
+    }
+
     /// The port to use for an address that omits it.
     package var defaultPort: UInt16? {
         if case .address(let port) = elementKind { port } else { nil }
@@ -140,7 +151,7 @@ package indirect enum SettingKind: Hashable, Sendable {
 
     private func accepts(_ part: String) -> Bool {
         switch self {
-        case .text, .raw: true
+        case .text, .raw, .pairs: true
         case .name: (1...64).contains(part.utf8.count)
         case .toggle: BoolFormat.parse(part) != nil
         case .integer(let range): Int(part).map(range.contains) ?? false

@@ -26,10 +26,10 @@ extension Setting {
         key: "trace.service", .name, default: .text("grepvine"), .tracing, for: nodes,
         "Service name (service.name) of the spans.")
     static let traceAttributes = Flag<String?>(
-        key: "trace.attributes", .text("NAME=VALUE,…"), .tracing, for: nodes,
+        key: "trace.attributes", .pairs, .tracing, for: nodes,
         "Extra resource attributes of the spans, such as deployment.environment.name=test.")
     static let traceHeaders = Flag<String?>(
-        key: "trace.headers", .text("NAME=VALUE,…"), .tracing, for: nodes, isSecret: true,
+        key: "trace.headers", .pairs, .tracing, for: nodes, isSecret: true,
         "Extra HTTP headers for the endpoint. Prefer a file or the environment, as `ps` shows "
             + "flags.")
     static let traceHeadersFile = Flag<RawArgument?>(

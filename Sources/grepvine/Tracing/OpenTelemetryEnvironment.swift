@@ -49,6 +49,6 @@ struct OpenTelemetryEnvironment {
     }
 
     private func variable(_ name: String) -> (name: String, text: String)? {
-        variables[name].flatMap { $0.isEmpty ? nil : (name, $0.description) }
+        variables[name].map(\.description.trimmed).flatMap { $0.isEmpty ? nil : (name, $0) }
     }
 }
