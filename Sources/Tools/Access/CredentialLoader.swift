@@ -1,5 +1,7 @@
 import Glibc
 import Grepvine
+import GrepvineDistCore
+import Synchronization
 
 /// Reads tokens and passwords from settings, files and the terminal. Its errors name the flag and
 /// never its value, which may be a secret that was given in place of a file name.
@@ -33,14 +35,30 @@ enum CredentialLoader {
                 throw CommandError(
                     "--user needs a password; set GREPVINE_PASSWORD, or use --password-file")
             }
-            return .password(user: user, password: try secret(flag))
-        case let flag?: return .token(try secret(flag))
+            let password = try secret(flag)
+            if flag == Setting.passwordFile, password != password.trimmed {
+                console.warn("the white space around the password in --password-file is part of it")
+            }
+            return .password(user: user, password: password)
+        case let flag?: return .token(try secret(flag).trimmed)
         }
     }
 
     /// Returns the password for `user add`: from `--password-file`, the terminal or standard input.
     static func newPassword(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
         -> String
+    {
+        let password = try readNewPassword(values, console)
+        // `echo secret > file` in cmd.exe leaves a space, which no application would send.
+        let edge = password == password.trimmed ? nil : "it begins or ends with white space"
+        if let problem = SettingText.invisibleCharacter(in: password) ?? edge {
+            throw CommandError("invalid password: \(problem); nothing was changed")
+        }
+        return password
+    }
+
+    private static func readNewPassword(_ values: ResolvedSettings, _ console: Console)
+        throws(CommandError) -> String
     {
         if values.isSet(.newPasswordFile) { return try read(.newPasswordFile, values, console) }
         guard console.canAsk else {
@@ -73,8 +91,27 @@ enum CredentialLoader {
     }
 
     private static func line(in all: [String], from source: String) throws(CommandError) -> String {
-        let lines = all.filter { !$0.isEmpty }
+        let lines = all.filter { !$0.allSatisfy(\.isWhitespace) }
         try require(lines.count == 1, "\(source) must hold the secret as one line of UTF-8")
         return lines[0]
+    }
+}
+
+/// The credentials of one command. They are read once, because their file may be a pipe.
+final class CredentialCache: Sendable {
+    private let result = Mutex<Result<GrepvineCredentials?, CommandError>?>(nil)
+
+    func credentials(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
+        -> GrepvineCredentials?
+    {
+        let known: Result<GrepvineCredentials?, CommandError> = result.withLock { result in
+            if let result { return result }
+            let loaded = Result { () throws(CommandError) in
+                try CredentialLoader.configured(values, console)
+            }
+            result = loaded
+            return loaded
+        }
+        return try known.get()
     }
 }

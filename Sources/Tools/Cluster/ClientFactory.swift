@@ -8,7 +8,10 @@ package struct ClientFactory: Sendable {
     /// Why the credentials or the TLS flags are unusable; reported when a client is needed.
     private var setupError: CommandError?
 
-    init(_ values: ResolvedSettings, name: String, console: Console) {
+    init(
+        _ values: ResolvedSettings, name: String, console: Console,
+        credentials: CredentialCache
+    ) {
         configuration = GrepvineClientConfiguration(seeds: values[.server])
         configuration.name = "grepvine \(name)"
         configuration.tls = Self.tls(values)
@@ -17,7 +20,7 @@ package struct ClientFactory: Sendable {
             setupError = CommandError("--tls-cert and --tls-key require --tls-ca or --tls-dir")
         }
         do {
-            configuration.credentials = try CredentialLoader.configured(values, console)
+            configuration.credentials = try credentials.credentials(values, console)
         } catch {
             setupError = error
         }
@@ -112,7 +115,7 @@ extension CommandError {
 
 extension Invocation {
     package var cluster: ClientFactory {
-        ClientFactory(values, name: command.name, console: console)
+        ClientFactory(values, name: command.name, console: console, credentials: credentials)
     }
     var key: GrepvineKey { GrepvineKey(arguments[0].bytes) }
 }

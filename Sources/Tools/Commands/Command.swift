@@ -36,6 +36,7 @@ package struct Invocation: Sendable {
     package let values: ResolvedSettings
     package let arguments: [RawArgument]
     package let console: Console
+    let credentials = CredentialCache()
 
     package init(
         command: Command, values: ResolvedSettings, arguments: [RawArgument], console: Console

@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import Synchronization
 
 /// An open file, pipe or standard input. Commands read every file that a user names through it.
 final class InputFile {
@@ -9,6 +10,10 @@ final class InputFile {
     private(set) var bytesRead = 0
     private let descriptor: Int32
     private let isStandardInput: Bool
+    private var hasBegun = false
+
+    /// A second reader of standard input would take its end for an empty file.
+    private static let isStandardInputTaken = Atomic(false)
 
     /// Opens a file, or takes descriptor 0 from its current position if `path` is `-`.
     init(_ path: RawArgument) throws(CommandError) {
@@ -61,6 +66,11 @@ final class InputFile {
     /// Reads the next bytes of a stream. They are empty if none arrive within 50 milliseconds, and
     /// nil at the end.
     func readAvailable() throws(CommandError) -> [UInt8]? {
+        if isStandardInput, !hasBegun {
+            let isTaken = Self.isStandardInputTaken.exchange(true, ordering: .relaxed)
+            try require(!isTaken, "\(name): only one argument can read it")
+        }
+        hasBegun = true
         var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         guard poll(&entry, 1, 50) > 0 else { return [] }
         var bytes = [UInt8](repeating: 0, count: 64 << 10)
@@ -99,7 +109,17 @@ final class InputFile {
 extension RawArgument {
     /// Whether the path means descriptor 0. Opening `/dev/stdin` instead would fail for a socket,
     /// and would read a file again from its start.
-    var isStandardInput: Bool { self == "-" || self == "/dev/stdin" }
+    var isStandardInput: Bool { self == "-" || descriptor == STDIN_FILENO }
+
+    /// The descriptor that a path such as `/dev/stdout` or `/dev/fd/3` names.
+    var descriptor: Int32? {
+        let streams: [RawArgument] = ["/dev/stdin", "/dev/stdout", "/dev/stderr"]
+        if let number = streams.firstIndex(of: self) { return Int32(number) }
+        guard let folder = ["/dev/fd/", "/proc/self/fd/"].first(where: hasPrefix) else {
+            return nil
+        }
+        return Int32(dropFirst(folder.utf8.count).description)
+    }
 
     /// The name of the input at this path in messages.
     package var inputName: String { isStandardInput ? "standard input" : description }

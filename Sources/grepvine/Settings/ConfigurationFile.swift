@@ -89,7 +89,9 @@ struct ConfigurationFile {
 
     private static func endOfComment(at start: Int, in file: [UInt8]) -> Int? {
         let rest = file[start...]
-        if rest.starts(with: "//".utf8) { return rest.firstIndex(of: 0x0a) ?? rest.endIndex }
+        if rest.starts(with: "//".utf8) {
+            return rest.firstIndex { $0 == 0x0a || $0 == 0x0d } ?? rest.endIndex
+        }
         guard rest.starts(with: "/*".utf8) else { return nil }
         return rest.indices.dropFirst(2).first { rest[$0...].starts(with: "*/".utf8) }.map {
             $0 + 2

@@ -1,11 +1,11 @@
 import Glibc
 
 /// The destination of an export or a cursor. A regular file is written as `FILE.partial` and
-/// renamed when it is complete, so that `FILE` never holds a part of an export. A pipe or device is
-/// written in place.
+/// renamed when it is complete, so that `FILE` never holds a part of an export. A pipe, a device
+/// or an open descriptor, such as `/dev/stdout`, is written in place.
 final class ExportFile {
     let output: BufferedOutput
-    /// The file that is being written; nil for a pipe or device.
+    /// The file that is being written; nil if the destination is written in place.
     let partialPath: RawArgument?
     private let path: RawArgument
     private let descriptor: Int32
@@ -13,7 +13,17 @@ final class ExportFile {
     init(_ name: RawArgument) throws(CommandError) {
         var info = stat()
         let exists = name.bytes.withPath { stat($0, &info) } == 0
-        if exists, info.st_mode & S_IFMT != S_IFREG {
+        // A symbolic link can lead to the file behind standard output, too.
+        var standard = stat()
+        let isStandardOutput =
+            exists && fstat(STDOUT_FILENO, &standard) == 0 && standard.st_dev == info.st_dev
+            && standard.st_ino == info.st_ino
+        if let number = name.descriptor ?? (isStandardOutput ? STDOUT_FILENO : nil) {
+            path = name
+            partialPath = nil
+            descriptor = fcntl(number, F_DUPFD_CLOEXEC, 0)
+            guard descriptor >= 0 else { throw CommandError("\(name): \(systemError)") }
+        } else if exists, info.st_mode & S_IFMT != S_IFREG {
             path = name
             partialPath = nil
             descriptor = name.bytes.withPath { open($0, O_WRONLY | O_CLOEXEC) }
