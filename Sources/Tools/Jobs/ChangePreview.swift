@@ -129,7 +129,7 @@ struct ChangePreview {
     private static func lines(_ names: [String], of count: Int) -> String {
         let rest = count - names.count
         let lines = rest > 0 ? names + ["and \(rest.grouped) more"] : names
-        return lines.map { "  \(Job.printable($0))\n" }.joined()
+        return lines.map { "  \(TerminalText.line($0))\n" }.joined()
     }
 
     private static func list(

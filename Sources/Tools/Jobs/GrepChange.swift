@@ -83,7 +83,8 @@ struct GrepChange {
             patterns: patterns, work: work, client: client, timeout: values.givenTimeout)
         guard let (pattern, count) = try await ranking.broadest() else { return }
         console.printMessage(
-            "of \(patterns.count.grouped) patterns, `\(Job.printable(pattern))` selects the most: "
+            "of \(patterns.count.grouped) patterns, `\(TerminalText.line(pattern))`"
+                + " selects the most: "
                 + count.counted("document", grouped: true))
     }
 

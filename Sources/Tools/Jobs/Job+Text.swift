@@ -45,7 +45,7 @@ extension Job {
     var errorLines: [String] {
         errors.map {
             let times = $0.count > 1 ? " (\($0.count.grouped) times)" : ""
-            return Self.printable("\($0.worker): \($0.code): \($0.message)\(times)")
+            return TerminalText.line("\($0.worker): \($0.code): \($0.message)\(times)")
         }
     }
 
@@ -56,7 +56,7 @@ extension Job {
                 job.id, job.specification.kind, job.state.rawValue, job.owner.name,
                 job.createdAt.rfc3339.prefix(19) + "Z", "\(job.doneParts)/\(job.parts.count)",
                 job.counts.applied.grouped,
-                printable(String(job.subject.prefix(40))),
+                TerminalText.line(String(job.subject.prefix(40))),
             ]
         }
         return TextTable.text([header] + rows, leftAligned: header.count)
@@ -64,7 +64,7 @@ extension Job {
 
     func details(at now: GrepvineTime) -> String {
         var rows = [["job", id], ["kind", specification.kind], ["state", state.rawValue]]
-        rows += selection.map { [$0.name, Self.printable($0.value)] }
+        rows += selection.map { [$0.name, TerminalText.line($0.value)] }
         rows += [["owner", owner.name], ["created", createdAt.rfc3339]]
         rows += [["updated", updatedAt.rfc3339], ["progress", progress]]
         let waiting = waitingParts(at: now)
@@ -73,7 +73,7 @@ extension Job {
         var text = TextTable.text(rows, leftAligned: 2)
         let workers = workers(at: now).map {
             [
-                Self.printable($0.name), $0.isActive ? "working" : "idle", "\($0.doneParts)",
+                TerminalText.line($0.name), $0.isActive ? "working" : "idle", "\($0.doneParts)",
                 $0.counts.applied.grouped,
             ]
         }
@@ -112,11 +112,6 @@ extension Job {
         if case .expire(let ttl) = work.action { rows.append(("TTL", DurationFormat.text(ttl))) }
         if let cutoff = work.cutoff { rows.append(("cutoff", cutoff.wall.rfc3339)) }
         return rows
-    }
-
-    /// Replaces control characters, because other users' text reaches an administrator's terminal.
-    static func printable(_ text: String) -> String {
-        TerminalText.line(text)
     }
 }
 
