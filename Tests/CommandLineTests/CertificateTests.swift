@@ -131,11 +131,13 @@ final class CertificateTests {
             $0.tls = .node(directory: path)
             $0.node.clientHost = "localhost"
         }
+        let unlisted = try SingleNodeFixture {
+            $0.tls = .node(directory: path)
+            $0.listenHost = "127.0.0.2"
+        }
         let untrusted = await node.run("get", "k", "--tls-ca", RawArgument(path + "/other.pem"))
         #expect(untrusted.errors.contains("tls-failed") && untrusted.errors.contains("verify"))
-        // The resolver reads this name as 127.0.0.1, but the certificate does not list it.
-        let alias = "2130706433:\(node.server.address.port)"
-        let misnamed = await ToolRun(["get", "k", "--server", alias, "--tls-dir", path])
+        let misnamed = await unlisted.run("get", "k", "--tls-dir", RawArgument(path))
         #expect(misnamed.errors.contains("tls-failed") && misnamed.errors.contains("mismatch"))
         let missing = await node.run("get", "k", "--tls-ca", "/no/such.pem")
         #expect(missing.errors.contains("bad-configuration: tls: /no/such.pem"))

@@ -99,6 +99,8 @@ struct InputFileTests {
             _ = await run(["set", "value", "@" + schema] + server)
             #expect(await node.run("get", "value").bytes == bytes, "\(form)")
         }
+        let spaced = await run(["grep", "-l", "-f", try save(Array("ann\n\n".utf8))] + server)
+        #expect(spaced.text.contains("line 2 is empty, so it matches every line"))
         let marked = try save(ByteOrderMark.utf8.encode("{}"))
         let refused = await run(["set", "j", "@" + marked, "--type", "json"] + server)
         #expect(refused.code == .failure && refused.text.contains("byte order mark"))

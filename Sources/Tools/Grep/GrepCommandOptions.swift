@@ -93,6 +93,9 @@ struct GrepCommandOptions {
                 if let problem = PatternLine.problem(in: text) {
                     throw CommandError("\(path): line \(index + 1) \(problem)")
                 }
+                if text.isEmpty, lines.count > 1 {
+                    console.warn("\(path): line \(index + 1) is empty, so it matches every line")
+                }
                 patterns.append(text)
             }
         }

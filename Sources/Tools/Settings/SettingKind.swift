@@ -107,7 +107,7 @@ package indirect enum SettingKind: Hashable, Sendable {
     /// the argument itself.
     func parts(of argument: RawArgument) -> [RawArgument] {
         guard case .list = self, let text = argument.text else { return [argument] }
-        return text.split(separator: ",").map { RawArgument($0.trimmed) }
+        return text.split(separator: ",").map { RawArgument($0.trimmed) }.filter { !$0.isEmpty }
     }
 
     /// Returns whether a single value is valid for this kind.
