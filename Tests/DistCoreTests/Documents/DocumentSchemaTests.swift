@@ -95,7 +95,7 @@ struct DocumentSchemaTests {
             "required": ["city"], "title": "Address", "type": "object"},
           "User": {"properties": {
             "born": {"format": "date-time", "title": "Born", "type": "string"},
-            "home": {"anyOf": [{"$ref": "#/$defs/Address"}, {"type": "null"}], "default": null},
+            "flat": {"anyOf": [{"$ref": "#/$defs/Address"}, {"type": "null"}], "default": null},
             "kids": {"items": {"$ref": "#/$defs/User"}, "title": "Kids", "type": "array"}},
             "required": ["born"], "title": "User", "type": "object"}},
          "$ref": "#/$defs/User"}
@@ -104,11 +104,11 @@ struct DocumentSchemaTests {
     @Test(
         "a generated schema checks nested and optional members",
         arguments: [
-            (#"{"born":"2026-01-02T03:04:05","home":null}"#, "unchanged"),
-            (#"{"born":"","home":{"city":"a"}}"#, #"{"born":"","home":{"city":"a","zip":null}}"#),
+            (#"{"born":"2026-01-02T03:04:05","flat":null}"#, "unchanged"),
+            (#"{"born":"","flat":{"city":"a"}}"#, #"{"born":"","flat":{"city":"a","zip":null}}"#),
             (#"{"born":1}"#, "/born: expected string, found number (type)"),
-            (#"{"born":"","home":1}"#, "/home: expected null or object, found number (type)"),
-            (#"{"born":"","home":{}}"#, "/home/city: the member is missing (required)"),
+            (#"{"born":"","flat":1}"#, "/flat: expected null or object, found number (type)"),
+            (#"{"born":"","flat":{}}"#, "/flat/city: the member is missing (required)"),
             (#"{"born":"","kids":[{}]}"#, "/kids/0/born: the member is missing (required)"),
         ])
     func generatedSchema(document: String, expected: String) throws {
