@@ -392,6 +392,8 @@ extension SchemaCompiler {
             return try SchemaValidator.apply(index, of: nodes, to: value, in: value.indices)
                 ?? value
         } catch {
+            // Pydantic writes this default for `name: str = None`, which may only be absent.
+            if value.elementsEqual("null".utf8) { return nil }
             throw Self.locate(error.inside("default".utf8), at: drafts[index].path)
         }
     }

@@ -11,7 +11,24 @@ package enum SettingText {
         if first == last, first == "\"" || first == "'" {
             return "it is in quotation marks, which would be part of the value"
         }
-        return text.utf8.starts(with: "~/".utf8) ? "it begins with ~, which is not expanded" : nil
+        if first.value >= 0x2018, first.value <= 0x201f {
+            return "it begins with a quotation mark, which would be part of the value"
+        }
+        // The environment files of systemd and Docker have no comments after a value, and expand
+        // no variables. A number, as in `disk #2`, is no comment.
+        let all: [Unicode.Scalar] = Array(scalars)
+        for index in all.indices.dropLast() {
+            let next = all[index + 1]
+            if all[index] == "$", index == 0 || next == "{" || next == "(" {
+                return "it has a variable, which is not expanded"
+            }
+            let isNumber = index + 2 < all.count && all[index + 2].properties.numericType != nil
+            if all[index].properties.isWhitespace, next == "#", !isNumber {
+                return "it has a comment, which would be part of the value"
+            }
+        }
+        let isHome = text == "~" || text.utf8.starts(with: "~/".utf8)
+        return isHome ? "it begins with ~, which is not expanded" : nil
     }
 
     /// The part of `problem` that also applies to a password, in which any visible text is valid.
