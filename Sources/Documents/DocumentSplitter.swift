@@ -442,6 +442,13 @@ package struct DocumentSplitter: Sendable {
         let start = current.documents.size
         var length = documentLength
         if !isText, length <= maxDocumentSize + 1 {
+            // Files that were concatenated each keep their byte order mark.
+            if length >= 3, current.documents.bytes[start] == 0xef,
+                current.documents.bytes[start...].starts(with: ByteOrderMark.utf8.bytes)
+            {
+                current.documents.bytes.removeSubrange(start..<start + 3)
+                length -= 3
+            }
             while length > 0, current.documents.bytes[start + length - 1].isJSONWhitespace {
                 length -= 1
             }

@@ -164,7 +164,9 @@ struct RowScanner: Sendable {
                 text.append(bytes[index])
                 index += cell.isQuoted && bytes[index] == UInt8(ascii: "\"") ? 2 : 1
             }
-            var name = String(decoding: text, as: UTF8.self).drop(while: \.isWhitespace)
+            // A program that does not know a byte order mark saves it as a part of the first name.
+            var name = String(decoding: text, as: UTF8.self)
+                .drop(while: { $0.isWhitespace || $0 == "\u{feff}" })
             while name.last?.isWhitespace == true { name = name.dropLast() }
             return String(name)
         }

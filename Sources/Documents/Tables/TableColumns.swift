@@ -88,13 +88,55 @@ struct TableColumns: Sendable {
     mutating func readNumbers(
         of cells: [RowScanner.Cell], _ bytes: [UInt8], at start: Int, line: Int
     ) throws(InputError) -> IngestError? {
+        /// Returns a cell without a typographic minus, and without spaces or apostrophes between
+        /// its thousands. The missing values of R and of databases become empty.
+        func plainForm(of cell: ArraySlice<UInt8>) -> [UInt8] {
+            var text = String(decoding: cell, as: UTF8.self).drop(while: \.isWhitespace)
+            while text.last?.isWhitespace == true { text = text.dropLast() }
+            if text == "NA" || text == "NULL" || text == #"\N"# { return [] }
+            let sign = text.first == "-" || text.first == "\u{2212}" ? "-" : ""
+            text = text.dropFirst(sign.count)
+            let whole = text.prefix(while: { $0 != "." && $0 != "," })
+            let gaps: [Character] = [" ", "\u{a0}", "\u{202f}", "'", "\u{2019}"]
+            let groups: [Substring] = whole.split(
+                omittingEmptySubsequences: false, whereSeparator: { gaps.contains($0) })
+            let isGrouped =
+                (1...3).contains(groups[0].count)
+                && groups.dropFirst().allSatisfy { $0.count == 3 && $0.allSatisfy(\.isNumber) }
+            var plain = Array(sign.utf8)
+            for group in isGrouped ? groups : [whole] { plain += group.utf8 }
+            plain += text.dropFirst(whole.count).utf8
+            return plain
+        }
+        /// Whether a cell is like `1.234`, and no comma or semicolon after the first cell of its
+        /// row suggests a decimal mark. Spreadsheets write tabs in every country.
+        func lacksEvidence(_ cell: [UInt8]) -> Bool {
+            let gap = cells.count > 1 ? bytes[start + cells[0].end..<start + cells[1].start] : []
+            guard !gap.contains(UInt8(ascii: ",")), !gap.contains(UInt8(ascii: ";")) else {
+                return false
+            }
+            return TableOptions.DecimalMark.allCases.allSatisfy { mark in
+                var trial = NumberConverter(mark: mark, separator: 0)
+                var output: [UInt8] = []
+                return trial.convert(cell, cell.indices, to: &output) == .converted
+            }
+        }
         numbers.removeAll(keepingCapacity: true)
         for index in numericMembers {
             let column = members[index].cell
             let range = start + cells[column].start..<start + cells[column].end
             let first = numbers.count
-            let outcome = converter.convert(bytes, range, to: &numbers)
+            let knownMark = converter.mark
+            var outcome = converter.convert(bytes, range, to: &numbers)
             members[index].number = first..<numbers.count
+            if outcome == .converted, converter.mark == knownMark { continue }
+            let plain = plainForm(of: bytes[range])
+            if outcome == .invalid {
+                numbers.removeLast(numbers.count - first)
+                outcome = converter.convert(plain, plain.indices, to: &numbers)
+                members[index].number = first..<numbers.count
+            }
+            if converter.mark != knownMark, lacksEvidence(plain) { outcome = .ambiguous }
             guard outcome != .converted else { continue }
             let text = String(decoding: bytes[range].prefix(256), as: UTF8.self)
             let cell = "\(Self.quoted(text)) in the column \(Self.quoted(names[column]))"
@@ -103,7 +145,7 @@ struct TableColumns: Sendable {
                 return IngestError(line: line, code: IngestError.invalidNumber, reason: reason)
             }
             let reason =
-                converter.mark.map { "contradicts the table's decimal \($0.rawValue)" }
+                knownMark.map { "contradicts the table's decimal \($0.rawValue)" }
                 ?? "may have a decimal mark or a thousands separator"
             throw InputError(line: line, "\(cell) \(reason)", option: "decimal")
         }

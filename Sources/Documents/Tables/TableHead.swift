@@ -35,9 +35,12 @@ struct TableHead: Sendable {
 
     /// Returns the separator that a first line such as `sep=;` declares for Excel, and its length.
     static func declaration(in bytes: [UInt8]) -> (TableOptions.Separator, length: Int)? {
-        let line = bytes.prefix(8).prefix { !$0.endsLine }
+        let line = bytes.prefix(maxSize).prefix { !$0.endsLine }
         let text = line.filter { $0 != UInt8(ascii: "\"") }
-        guard text.count == 5, line.count < 8, text.starts(with: "sep=".utf8) else { return nil }
+        let name = String(decoding: text.prefix(4), as: UTF8.self).lowercased()
+        // A spreadsheet that saves the line again pads it with separators.
+        guard name == "sep=", text.count > 4, text.dropFirst(5).allSatisfy({ $0 == text[4] })
+        else { return nil }
         return TableOptions.Separator.allCases.first { $0.byte == text[4] }.map { ($0, line.count) }
     }
 

@@ -74,6 +74,20 @@ struct TableReader: Sendable {
             }
             try columns?.checkShape(of: scanner.cells, line: line)
             try checkForHeader()
+            // Many writers of TSV quote nothing, so two stray quotes can enclose whole rows.
+            let tab = UInt8(ascii: "\t")
+            if scanner.hasLineBreak, scanner.separator == tab, options.separator == nil {
+                let tabs = scanner.cells.count - 1
+                let lines: [ArraySlice<UInt8>] = row.split(whereSeparator: { $0.endsLine })
+                let counts = lines.map { part in part.count(where: { $0 == tab }) }
+                guard tabs == 0 || counts.contains(where: { $0 != tabs }) else {
+                    throw InputError(
+                        line: line,
+                        "the lines of a quoted cell look like rows; if a cell only begins with a"
+                            + " quote, put it in quotes and double that quote; if the lines are one"
+                            + " cell, name the separator", option: "separator")
+                }
+            }
             if let error = try columns?.readNumbers(
                 of: scanner.cells, buffer, at: start, line: line)
             {
@@ -175,8 +189,19 @@ struct TableReader: Sendable {
     private mutating func readHeader() throws(InputError) {
         try checkForNUL()
         let isPadded = scanner.isPadded(buffer, at: start)
+        guard !isComplete || start + scanner.length < buffer.count else {
+            throw InputError(
+                line: line,
+                "the table has only a header without a line end; `curl -d` removes line ends, and"
+                    + " `curl --data-binary` keeps them")
+        }
+        let names = scanner.names(buffer, at: start)
+        guard !names[0].lowercased().hasPrefix("sep=") else {
+            throw InputError(
+                line: line, "sep= must be the first line, and name a comma, semicolon, tab or pipe")
+        }
         columns = try TableColumns(
-            names: scanner.names(buffer, at: start), line: line, isPadded: isPadded,
+            names: names, line: line, isPadded: isPadded,
             separator: scanner.separator, maxSize: min(TableHead.maxSize, maxRowSize / 2), options)
         scanner.skipsSpaces = isPadded
         // A single value can equal the name of its column.

@@ -37,6 +37,10 @@ extension DocumentSplitter.Syntax {
     init(parametersOf call: HTTPCall) throws(HTTPProblem) {
         let header = call.request.header("content-type")?.lowercased() ?? ""
         let type = String(header.prefix { $0 != ";" && $0 != " " })
+        guard !type.hasPrefix("multipart/") else {
+            throw .badRequest(
+                "the body is a multipart form; send the file itself, as `curl --data-binary` does")
+        }
         let declared: InputFormat =
             type.hasSuffix("csv") ? .csv : type.hasSuffix("tab-separated-values") ? .tsv : .json
         let format: InputFormat = try call.choice("format") ?? declared

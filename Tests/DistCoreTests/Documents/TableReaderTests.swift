@@ -157,7 +157,7 @@ struct TableReaderTests {
         ),
         (",", ["1,234"], "line 2: '1,234' in the column 'n' may have"),
         (
-            "\t", ["1.234", "12,5"],
+            ",", ["1.234", "12,5"],
             "line 3: '12,5' in the column 'n' contradicts the table's decimal point"
         ),
     ]
@@ -192,7 +192,7 @@ struct TableReaderTests {
         "a row whose numeric cell is no number is rejected alone",
         arguments: [
             "n/a", "NaN", "-", ".", "1e", "e5", "1e5.0", "1.2.3", "1,23.4", "5 kg", "5-", "(5)",
-            "1 234",
+            "1 23",
         ])
     func notNumbers(_ cell: String) {
         #expect(column([cell, "1"], ",") == "1 2!invalid-number")

@@ -100,7 +100,8 @@ private struct Importer {
         let jobs = JobCalls(client: client, retries: retries)
         do {
             guard let file, surveyed?.hasParts == true else {
-                return try await stream(run, retries, evictions)
+                let syntax = surveyed?.syntax ?? options.syntax
+                return try await stream(as: syntax, run, retries, evictions)
             }
             let head = try input.readUnchanged(0..<min(64 << 10, size))
             let start = head.dropFirst(ByteOrderMark(startOf: head)?.bytes.count ?? 0)
@@ -125,8 +126,11 @@ private struct Importer {
 
     /// Reads a regular file to hash it and to check it, before anything is stored.
     ///
-    /// - Returns: The file, and whether each of its lines is a document that can begin a part.
-    private func survey(size: Int) throws(CommandError) -> (file: ImportFile, hasParts: Bool) {
+    /// - Returns: The file, its syntax, and whether each of its lines is a document that can begin
+    ///   a part.
+    private func survey(size: Int) throws(CommandError)
+        -> (file: ImportFile, syntax: DocumentSplitter.Syntax, hasParts: Bool)
+    {
         let console = invocation.console
         var progress = TransferProgress("MiB hashed", "MiB hashed", totalBytes: size, on: console)
         defer { progress.clear() }
@@ -142,7 +146,10 @@ private struct Importer {
             } else {
                 splitter.finish()
             }
-            if let error = splitter.failure { throw CommandError(error, in: input.name) }
+            // The rest of the file may resolve a doubt about the decimal mark.
+            if let error = splitter.failure, error.option != "decimal" {
+                throw CommandError(error, in: input.name)
+            }
             hasParts = hasParts && !splitter.hasArray && !splitter.hasMultilineDocument
         }
         // Only a table or a converted text can fail after its start, and only JSON can lack parts.
@@ -157,7 +164,30 @@ private struct Importer {
             while let bytes = try reader.read() { try check(bytes) }
         }
         if canFail || hasParts { try check(nil) }
-        return (file, hasParts)
+        guard let doubt = splitter.failure else { return (file, options.syntax, hasParts) }
+        guard let syntax = try syntaxWithDecimalMark() else {
+            throw CommandError(doubt, in: input.name)
+        }
+        return (file, syntax, hasParts)
+    }
+
+    /// Returns the table's syntax with the only decimal mark that fits all its numbers; nil if both
+    /// fit or neither does, or if the user has named one.
+    private func syntaxWithDecimalMark() throws(CommandError) -> DocumentSplitter.Syntax? {
+        guard case .table(var table) = options.syntax, table.decimalMark == nil else { return nil }
+        var fitting: [DocumentSplitter.Syntax] = []
+        for mark in TableOptions.DecimalMark.allCases {
+            table.decimalMark = mark
+            var splitter = DocumentSplitter(
+                maxDocumentSize: options.maxLineSize, syntax: .table(table), isDryRun: true)
+            var reader = StreamReader(try InputFile(path))
+            while splitter.failure == nil, let bytes = try reader.read() {
+                bytes.withUnsafeBytes { splitter.append($0) }
+            }
+            splitter.finish()
+            if splitter.failure == nil { fitting.append(.table(table)) }
+        }
+        return fitting.count == 1 ? fitting[0] : nil
     }
 
     /// Returns the bytes from which keys and the job's ID derive. For a stream or a text file they
@@ -169,9 +199,10 @@ private struct Importer {
         return (0..<6).reversed().map { UInt8(truncatingIfNeeded: time >> Int64($0 * 8)) } + rest
     }
 
-    private func stream(_ run: ImportRun, _ retries: RetryPolicy, _ evictions: EvictionCheck)
-        async throws -> ExitCode
-    {
+    private func stream(
+        as syntax: DocumentSplitter.Syntax, _ run: ImportRun, _ retries: RetryPolicy,
+        _ evictions: EvictionCheck
+    ) async throws -> ExitCode {
         var reader = StreamReader(input)
         func noteStop() {
             run.report.note(
@@ -180,7 +211,7 @@ private struct Importer {
         }
         do {
             let isComplete = try await run.load(
-                &reader, as: options.syntax, from: .init(offset: 0), line: 1
+                &reader, as: syntax, from: .init(offset: 0), line: 1
             ) {
                 run.report.showProgress(documents: run.report.own.applied, bytes: input.bytesRead)
                 // Reading blocks this thread, which the batches in flight may need.
