@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from harness import Connection, call, repeating, wait_until
+from harness import Connection, call, repeating, run, wait_until
 
 CACHE = "--max-memory", "16m", "--eviction", "s3fifo"
 # These have 20 MB, which is more than a node holds.
@@ -157,3 +157,20 @@ def test_reads_without_touch_do_not_save_a_key(new_cluster, node_count):
                 client.call("GET", key)
             write(node, [f"key{number}" for number in range(start, start + 100)])
     assert hits(node, ["touched", "untouched"]) == ["touched"]
+
+
+def test_an_eviction_floor_does_not_free_a_lock(new_cluster, spawn):
+    cluster = new_cluster(*CACHE, "--enable-chaos", persistent=True)
+    first, second, third = cluster.start(3)
+    write(first, KEYS)
+    third.require("chaos", "set", "--drop", "100%")
+    spawn("holder", *first.cli("lock", "report", "--lease", "1h"), "--", "sleep", "300")
+    wait_until("the lock is held", lambda: "held" in first.run("leases")[1])
+    # The restart raises the floors to this write, and the hint for the lock is on the first node.
+    third.require("set", "later", "value", "--consistency", "one")
+    first.stop(signal.SIGKILL)
+    third.stop(signal.SIGKILL)
+    cluster.launch(third)
+    wait_until("the node is ready", third.is_ready)
+    assert run(*second.cli("lock", "report", "--wait", "3s"), "--", "true")[0] == 1
+    assert "held" in second.require("leases")
