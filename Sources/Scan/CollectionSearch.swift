@@ -29,6 +29,8 @@ struct CollectionSearch {
     private var selectedBytes = 0
     /// Whether an element has passed the filter.
     private var hasElements = false
+    /// Whether the pattern has selected an element, whatever the filter says.
+    private var hasCandidates = false
     /// Whether a negation has spared an element that could not be read.
     private var hasUnreadElements = false
     private var lastDecoded: (part: Int, elements: DecodedElements)?
@@ -95,6 +97,9 @@ struct CollectionSearch {
             hit.matchingLines = 0
             hit.matches = 0
             selected = []
+        }
+        if reader.type == .hash, !isOneDocument, hasCandidates, query.filter.jsonPath != nil {
+            testPathAcrossFields(&matcher, &locator)
         }
         let hasHit = hit.matchingLines > 0 && !query.target.isListing
         if hasHit && !hasUnreadElements || hit.encodings.isUnreadable {
@@ -211,6 +216,7 @@ struct CollectionSearch {
                 ? !encodings.isDisjoint(with: matcher.reported)
                 : selects(isMatch: found?.isMatch ?? (next > first), encodings)
             guard isSelected || query.output == .keysWithoutMatch else { continue }
+            hasCandidates = true
             if query.output == .keysWithoutMatch, entry.value?.exceedsTranscodingLimit == true {
                 hit.encodings.insert(.oversized)
             }
@@ -320,12 +326,12 @@ struct CollectionSearch {
 
     /// Returns nil if the hash is too large, or could not be read to its end.
     private mutating func documentOfHash(
-        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, hidesNames: Bool = false
     ) -> DocumentText? {
         var object = FieldObject()
         for index in reader.parts.indices {
             guard let decoded = decode(index, &matcher, &locator) else { return nil }
-            object.add(decoded.elements, of: decoded)
+            object.add(decoded.elements, of: decoded, hidesNames: hidesNames)
             guard object.json.count <= DecodedValue.maxBytes else { return nil }
         }
         return DocumentText(object.json, .fields)
@@ -373,9 +379,29 @@ struct CollectionSearch {
         let results = [field, entry.part.document(ofField: entry.element)].map {
             matcher.testPath(on: $0)
         }
-        let absent = matcher.testPath(on: DocumentText(Array("{}".utf8), .json))
+        let absent = matcher.testPathOnEmptyObject()
         if let absent, results.contains(!absent) { return !absent }
         return results[0] == results[1] ? results[0] : nil
+    }
+
+    /// Corrects the selection from a hash of many documents for a path that no single field decides.
+    /// `$.profile.status != "active"` holds for every field but `profile`, and `$.a && $.b` for none.
+    private mutating func testPathAcrossFields(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    ) {
+        let isNegation = matcher.testPathOnEmptyObject() == true
+        guard isNegation == (hit.matchingLines > 0) else { return }
+        let hash = documentOfHash(&matcher, &locator)
+        let passes = matcher.testPath(on: hash)
+        guard isNegation else {
+            if passes == true { hit.encodings.insert(.untested) }
+            return
+        }
+        guard passes != true else { return }
+        let nameless = documentOfHash(&matcher, &locator, hidesNames: true)
+        guard matcher.testPath(on: nameless) != passes else { return }
+        hit.matchingLines = 0
+        if passes == nil { hit.encodings.insert(.untested) }
     }
 
     private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {
@@ -473,6 +499,13 @@ extension DecodedElements {
 
     fileprivate func lines(of element: Element) -> [UInt8] {
         Array(text[element.range.lowerBound..<end(of: element)])
+    }
+}
+
+extension LineMatcher {
+    /// Returns the path's result for a document that has none of its members.
+    fileprivate mutating func testPathOnEmptyObject() -> Bool? {
+        testPath(on: DocumentText(Array("{}".utf8), .json))
     }
 }
 

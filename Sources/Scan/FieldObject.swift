@@ -16,7 +16,10 @@ struct FieldObject {
 
     init() {}
 
-    mutating func add(_ elements: [DecodedElements.Element], of decoded: DecodedElements) {
+    /// - Parameter hidesNames: Whether to begin each name with NUL, so that only a wildcard finds it.
+    mutating func add(
+        _ elements: [DecodedElements.Element], of decoded: DecodedElements, hidesNames: Bool = false
+    ) {
         json.removeLast()
         for element in elements {
             let columns = decoded.columns(of: element)
@@ -24,7 +27,9 @@ struct FieldObject {
                 // A stream entry has its ID before the pairs.
                 for name in stride(from: columns.count % 2, to: columns.count, by: 2) {
                     if json.count > 1 { json.append(UInt8(ascii: ",")) }
+                    let start = json.count + 1
                     appendString(bytes[columns[name]])
+                    if hidesNames { json.insert(contentsOf: #"\u0000"#.utf8, at: start) }
                     json.append(UInt8(ascii: ":"))
                     appendString(bytes[columns[name + 1]])
                 }
