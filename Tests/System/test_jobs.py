@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from harness import Connection, repeating, wait_until
+from harness import Connection, call, repeating, wait_until
 
 TIMEOUT = 1200
 SMALL = 4000
@@ -128,3 +128,38 @@ def test_documents_go_while_clients_write_them_without_a_pause(new_cluster):
         assert connection.call("EXISTS", "text", "sliding", "session") == 0
         assert connection.call("ZRANGE", "ranks", 0, -1) == [b"bob"]
         assert sorted(connection.call("LRANGE", "queue", 0, -1)) == [b"bob", b"eve"]
+
+
+def test_a_hash_holds_many_documents_until_its_last_match_is_gone(new_cluster):
+    """A job that resumed in between would take the rest of the hash for one document."""
+    node, *_ = nodes = new_cluster("--enable-chaos").start(3)
+    fields = [(f"order{number}", "ada" if number < 150 else "bob") for number in range(200)]
+    call(node.resp, "HSET", "owners", *(word for field in fields for word in field))
+    for each in nodes:
+        each.require("chaos", "set", "--delay", "50ms", "--direction", "out")
+    node.require("grep", "ada", "--delete", "--yes", "--no-wait")
+    sizes = set()
+
+    def has_ended():
+        sizes.add(call(node.resp, "HLEN", "owners"))
+        return 50 in sizes
+
+    wait_until("the matches are gone", has_ended)
+    assert [size for size in sizes if size <= 128] == [50]
+
+
+def test_a_path_that_names_fields_of_a_hash_agrees_with_the_search(new_cluster):
+    [node] = new_cluster().start(1)
+    for status in "active", "closed":
+        call(node.resp, "HSET", status, "profile", json.dumps({"status": status}), "cart", "[1]")
+
+    def delete(path):
+        return node.run("grep", "--json-path", path, "--delete", "--yes", "--json")
+
+    code, output = delete('$.profile.status == "closed" && $.cart[0] == 1')
+    assert code == 1 and '"untested_values":1' in output
+    assert delete('$.profile.status != "active"')[0] == 0
+    assert delete("!$.profile")[0] == 1
+    assert [call(node.resp, "HLEN", key) for key in ("active", "closed")] == [2, 0]
+    assert delete("!$.*.status")[0] == 0
+    assert call(node.resp, "HKEYS", "active") == [b"profile"]

@@ -35,7 +35,7 @@ package enum DocumentSelection: Equatable, Sendable {
         /// The size at which further elements are left to another search.
         private static let maxBytes = 4 << 20
         /// The limit on the elements of one removal, each of which may need a chunk of its own.
-        /// Those of a list are all in one.
+        /// Those of a list are all in one. It must be at least `maxFieldsOfDocument`.
         private static let maxElements = 128
 
         package init(_ type: GrepvineContentType) { self.type = type }
@@ -64,7 +64,10 @@ package enum DocumentSelection: Equatable, Sendable {
         /// Completes the hit of the collection, which has matched, and returns its lines.
         package func finish(_ hit: inout HitList.Totals) -> [UInt8] {
             hit.matches = count
-            let lines = (removals.isEmpty ? [ElementRemoval(type)] : removals).enumerated().map {
+            // A hash's last removal is a full one, so that the hash holds many documents until then.
+            // Otherwise a job that resumes after a failure would delete the rest as one document.
+            let ordered: [ElementRemoval] = type == .hash ? removals.reversed() : removals
+            let lines = (ordered.isEmpty ? [ElementRemoval(type)] : ordered).enumerated().map {
                 GrepHit.Line(number: $0 + 1, offset: 0, text: $1.encoded, isMatch: true)
             }
             return HitLineCodec.encode(lines)

@@ -78,6 +78,7 @@ struct PartAttempt {
         let findsApplied = work.action != .delete && !work.sparesLaterWrites
         counts = JobCounts(applied: findsApplied ? 0 : earlierApplied, skipped: part.counts.skipped)
         counts.shrunkHashes = part.counts.shrunkHashes
+        hasShrunkHash = part.counts.shrunkHashes > 0
         renewedAt = now
         nextReport = now + Self.reportInterval
         nextStep = now
