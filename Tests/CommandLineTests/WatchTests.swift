@@ -23,8 +23,12 @@ struct WatchTests {
         let path = FileManager.default.temporaryDirectory.path + "/cursor-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: path) }
         func watch(_ end: RawArgument) async -> ToolRun {
-            await node.run(
-                "watch", "k", "--existing", "--values", "--cursor-file", RawArgument(path), end)
+            let saved = try? String(contentsOfFile: path, encoding: .utf8)
+            return await ToolRun(
+                raw: [
+                    "watch", "k", "--existing", "--values", "--cursor-file", RawArgument(path), end,
+                    "--server", RawArgument("\(node.server.address)"),
+                ], variables: ["GREPVINE_TIMEOUT": "120s"], files: saved.map { [path: $0] } ?? [:])
         }
         for key: RawArgument in ["k1", "other"] { _ = await node.run("set", key, "one") }
         #expect(changes(await watch("--once")) == ["set k1 one"])
