@@ -75,5 +75,30 @@ extension ClusterTests {
                 _ = try await tool("jobs show unknown", at: 2, exits: 2)
             }
         }
+
+        @Test("a deletion by name removes a tag, and revives none of its values")
+        func tag() async throws {
+            try await ProcessCluster.run(3) { cluster in
+                func grep(_ flags: String...) async throws -> Int32 {
+                    let search = ["grep", "-F", "ada@example.com", "--keys"]
+                    let server = ["--server", "\(cluster.plans[1].address)"]
+                    return try await ServerProcess.run(
+                        ServerProcess.binary, search + flags + server
+                    ).code
+                }
+                try await withGrepvineClient(cluster.proxy(0)) { client in
+                    let orders = client.keyspace("order:", of: [Int].self, id: Int.self)
+                    let ada = orders.with(tags: ["customer:ada@example.com"])
+                    let bob = orders.with(tags: ["customer:bob@example.com"])
+                    _ = try await ada.getOrCompute(1) { [1] }
+                    _ = try await bob.getOrCompute(2) { [1] }
+                    #expect(try await grep() == 0)
+                    #expect(try await grep("--delete", "--yes") == 0)
+                    #expect(try await grep() == 1)
+                    #expect(try await ada.getOrCompute(1) { [2] } == [2])
+                    #expect(try await bob.getOrCompute(2) { [2] } == [1])
+                }
+            }
+        }
     }
 }
