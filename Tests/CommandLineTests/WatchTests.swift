@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import GrepvineServer
 import TestSupport
 import Testing
 
