@@ -152,7 +152,10 @@ extension ClusterTests {
                     var byName = GrepQuery("users|people")
                     byName.target = .keys
                     let named = try await hits(of: byName, client)
-                    #expect(changed == keys && listed == keys && named == keys)
+                    #expect(changed == keys && listed == keys)
+                    // A search of names also finds the tag that is still valid.
+                    let tag = GrepvineKey([0xfe] + Array("grepvine:tag:users".utf8))
+                    #expect(named == keys.union([tag]))
                     let matching = try await hits(of: GrepQuery("ada|[0-9a-f]{4}"), client)
                     #expect(matching == ["users:0"])
                 }
