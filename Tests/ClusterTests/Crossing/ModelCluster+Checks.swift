@@ -131,8 +131,11 @@ extension ModelCluster {
             let expected = selects(value.key) ? value.elements.map(ModelValue.label) : []
             let found = byKey[value.key] ?? []
             let labels = found.map(\.label)
-            // The first line of a trimmed stream is a header, which is not searched.
-            let firstLine = value.kind.type == .stream && found.first?.line == 2 ? 2 : 1
+            // A trimmed stream begins with a header, which is not searched. It has three lines once
+            // the last entry has been deleted.
+            let afterHeader = value.key.hasPrefix("deleted:") ? 4 : 2
+            let firstLine =
+                value.kind.type == .stream && found.first?.line == afterHeader ? afterHeader : 1
             if (value.isOrdered ? labels : labels.sorted()) != expected {
                 fail(
                     value.key,
