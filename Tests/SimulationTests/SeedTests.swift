@@ -41,7 +41,7 @@ struct SeedTests {
         "the simulator detects each planted bug", .long,
         arguments: [
             (.countSupersededAsAck, 1), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 10),
-            (.ageBasedPurge, 2), (.replayAfterPurge, 2),
+            (.ageBasedPurge, 2), (.replayAfterPurge, 15),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(SeedSearch.detects(bug, lastFoundAt: known, among: 1...500))
@@ -76,7 +76,7 @@ struct SeedTests {
     func findsPartialTransactions() {
         let seeds = stride(from: 6 as UInt64, to: 600, by: 6)
         #expect(
-            SeedSearch.detects(.partialTransactions, lastFoundAt: 48, among: seeds) {
+            SeedSearch.detects(.partialTransactions, lastFoundAt: 102, among: seeds) {
                 $0.hasPrefix("ledger")
             })
     }

@@ -76,7 +76,7 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in removals",
         arguments: [
-            (.forgottenRemovals, .removeTwo(inTurn: false), 170),
+            (.forgottenRemovals, .removeTwo(inTurn: false), 228),
             (.forgottenRemovals, .removeTwo(inTurn: true), 28),
             (.forgottenRemovals, .removeBesideAbsentMember, 2), (.countedIsolation, .outage, 105),
         ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step, UInt64)])
