@@ -145,8 +145,7 @@ def measure(options: argparse.Namespace, stack: contextlib.ExitStack,
                         subject.lose_node()
                 for subject in subjects.values():
                     comparison.await_indexes(subject.cluster)
-                # The cost of the writes varies by more than that of a small query.
-                samples = comparison.alternate(options.rounds * (4 if rate else 1), {
+                samples = comparison.alternate(options.rounds, {
                     name: functools.partial(subject.costs, options.milliseconds / 1000, rate)
                     for name, subject in subjects.items()})
                 rows = []
@@ -164,5 +163,5 @@ def measure(options: argparse.Namespace, stack: contextlib.ExitStack,
 
 if __name__ == "__main__":
     parser = comparison.argument_parser(
-        __doc__, has_old=True, documents=200_000, write_rate=5000, rounds=3, milliseconds=400)
+        __doc__, has_old=True, documents=200_000, write_rate=5000, rounds=14, milliseconds=150)
     comparison.run(parser.parse_args(), measure)
