@@ -35,7 +35,7 @@ package enum DocumentSelection: Equatable, Sendable {
         /// The size at which further elements are left to another search.
         private static let maxBytes = 4 << 20
         /// The limit on the elements of one removal, each of which may need a chunk of its own.
-        /// Those of a list are all in one. It must be at least `maxFieldsOfDocument`.
+        /// It must be at least `maxFieldsOfDocument`. A list has one removal for each chunk instead.
         private static let maxElements = 128
 
         package init(_ type: GrepvineContentType) { self.type = type }

@@ -1,4 +1,4 @@
-/// What a user says about a table of CSV or TSV.
+/// The options for reading a CSV or TSV table.
 package struct TableOptions: Hashable, Sendable {
     package enum Separator: String, CaseIterable, Sendable {
         case comma, semicolon, tab, pipe

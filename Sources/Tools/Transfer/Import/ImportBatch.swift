@@ -16,7 +16,7 @@ struct ImportBatch: Sendable {
     private(set) var rejections: IngestResult
     /// The hashes of the keys that the lines name. Generated keys are unique and are left out.
     private(set) var keyHashes: Set<Int> = []
-    /// Those of the documents, in their order. An export repeats keys by design, and is left out.
+    /// The key hash of each document, in order. Records of an export, which may repeat, have none.
     private(set) var documentKeys: [(hash: Int, line: Int)] = []
     /// Whether a line gets a generated key. The versions of such lines must ascend like the keys.
     private(set) var isOrdered = false
