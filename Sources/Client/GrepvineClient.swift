@@ -27,7 +27,9 @@ public final class GrepvineClient: Sendable {
     /// The configuration that the client was created with.
     public let configuration: GrepvineClientConfiguration
     let nearCache: SharedNearCache?
-    private let lifecycle = ClientLifecycle()
+    /// The keys of a client that has no cluster; nil for any other.
+    let memory: InMemoryStore?
+    private let lifecycle: ClientLifecycle
     /// The instrumentation; nil if the configuration has no hooks.
     let instruments: ClientInstruments?
 
@@ -35,7 +37,13 @@ public final class GrepvineClient: Sendable {
 
     /// Creates a client that is not running yet. A call waits for `run()`, and fails
     /// with `notRunning` if its timeout passes first.
-    public init(_ configuration: GrepvineClientConfiguration) {
+    public convenience init(_ configuration: GrepvineClientConfiguration) {
+        self.init(configuration, memory: nil)
+    }
+
+    init(_ configuration: GrepvineClientConfiguration, memory: InMemoryStore?) {
+        self.memory = memory
+        lifecycle = ClientLifecycle(isInMemory: memory != nil)
         self.configuration = configuration.clamped
         instruments = ClientInstruments(configuration)
         nearCache = configuration.nearCache.flatMap {
@@ -229,6 +237,7 @@ extension GrepvineClient {
     }
 
     private func submit(_ call: PendingCall) throws(GrepvineError) {
+        if let memory, !lifecycle.hasEnded { return memory.complete(call) }
         let dispatcher = try lifecycle.dispatcher()
         if instruments != nil { call.operation = ObservedOperation.current }
         if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return }

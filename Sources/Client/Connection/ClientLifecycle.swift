@@ -8,6 +8,8 @@ final class ClientLifecycle: @unchecked Sendable {
     private enum State {
         case idle
         case running(ClientEventLoop)
+        /// The client runs without a dispatcher, because its keys are in its own memory.
+        case inMemory
         case ended(GrepvineError?)
     }
 
@@ -22,6 +24,10 @@ final class ClientLifecycle: @unchecked Sendable {
 
     /// Records a call to `run()`. Returns true only the first time.
     func beginRun() -> Bool { lock.withLock { !exchange(&hasRun, with: true) } }
+
+    var hasEnded: Bool { lock.withLock { if case .ended = state { true } else { false } } }
+
+    init(isInMemory: Bool) { if isInMemory { state = .inMemory } }
 
     func start(
         _ configuration: GrepvineClientConfiguration, _ instruments: ClientInstruments?,
@@ -43,7 +49,7 @@ final class ClientLifecycle: @unchecked Sendable {
         try lock.withLock { () throws(GrepvineError) in
             switch state {
             case .idle: state = .running(dispatcher)
-            case .running:
+            case .running, .inMemory:
                 throw GrepvineError.notApplied(.alreadyRunning, "the client is already running")
             case .ended: throw .clientShutDown
             }
@@ -67,7 +73,7 @@ final class ClientLifecycle: @unchecked Sendable {
     func dispatcher() throws(GrepvineError) -> ClientEventLoop {
         try lock.withLock { () throws(GrepvineError) in
             switch state {
-            case .idle: throw .neverStarted
+            case .idle, .inMemory: throw .neverStarted
             case .running(let dispatcher): return dispatcher
             case .ended: throw .clientShutDown
             }
@@ -77,13 +83,16 @@ final class ClientLifecycle: @unchecked Sendable {
     /// Signals the dispatcher thread to stop, without waiting. A client that was never started can
     /// no longer start.
     func stop() {
-        lock.withLock {
+        let isInMemory = lock.withLock {
             switch state {
             case .idle: state = .ended(nil)
             case .running(let dispatcher): dispatcher.stop()
+            case .inMemory: return true
             case .ended: break
             }
+            return false
         }
+        if isInMemory { end(nil) }
     }
 
     /// Waits until the dispatcher has ended. Returns the failure that ended it, or nil after
