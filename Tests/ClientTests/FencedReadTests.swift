@@ -124,7 +124,7 @@ struct FencedReadTests {
         }
     }
 
-    @Test("a batch whose first read of a tag fails does not store the stamp of a missing tag")
+    @Test("a batch that cannot read its tags stores nothing")
     func unreadTag() async throws {
         let node = try FakeNode(1)
         defer { node.stop() }
@@ -143,13 +143,8 @@ struct FencedReadTests {
                 [$0[0]: "computed"]
             }
         }
-        let stamps = node.dataRequests.compactMap { request -> UInt64? in
-            guard case .atomic(_, let command) = request,
-                case .fill(_, let value)? = ComputeCommand(command.arguments)
-            else { return nil }
-            return value?.stamp
-        }
-        #expect(stamps == [TagSet.stamp(of: [Self.newVersion])])
+        #expect(tagReads.all.count == 1)
+        #expect(!node.dataRequests.contains { if case .atomic = $0 { true } else { false } })
     }
 
     @Test("a batch reads the tags of values that the near cache does not cover from the cluster")

@@ -11,28 +11,52 @@ public import GrepvineDistCore
 extension GrepvineKeyspace {
     /// Reads several values concurrently, and returns them by ID. Missing keys are omitted.
     ///
-    /// - Throws: The first error of any read.
+    /// A value that cannot be decoded is omitted too, and logged as `unreadable-value`.
+    /// ``results(_:)`` returns its error.
+    ///
+    /// - Throws: The first error of any read. If there are values and none can be decoded, the error
+    ///   of one of them.
     public func get(_ ids: some Sequence<ID>) async throws
         -> [ID: Value]
     {
         try await entries(ids).mapValues(\.value)
     }
 
-    /// Reads several values concurrently, with their versions and expiries. Missing keys are
-    /// omitted.
-    ///
-    /// - Throws: The first error of any read.
+    /// Reads several values like `get`, with their versions and expiries.
     public func entries(_ ids: some Sequence<ID>) async throws
         -> [ID: GrepvineEntry<Value>]
     {
+        let results = try await results(ids)
+        let entries = results.compactMapValues { try? $0.get() }
+        guard entries.count < results.count else { return entries }
+        for case .failure(let failure) in results.values {
+            guard !entries.isEmpty else { throw failure }
+            client.log("unreadable-value", failure)
+            break
+        }
+        client.instruments?.increment(.unreadableValues, by: results.count - entries.count)
+        return entries
+    }
+
+    /// Reads several values concurrently, and returns each with its version and expiry, or the
+    /// reason why it cannot be decoded. Missing keys are omitted.
+    ///
+    /// - Throws: The first error of any read.
+    public func results(_ ids: some Sequence<ID>) async throws
+        -> [ID: Result<GrepvineEntry<Value>, GrepvineError>]
+    {
         let keys = Dictionary(ids.map { ($0, key(for: $0)) }) { first, _ in first }
-        let entries = try await operations.currentEntries(of: Array(keys.values), rules.tags)
-        return try keys.compactMapValues { key in
-            try entries[key].map { GrepvineEntry(try codec.value(of: $0, at: key), $0) }
+        let entries = try await operations.currentEntries(of: Array(keys.values))
+        return keys.compactMapValues { key in
+            guard let entry = entries[key] else { return nil }
+            return Result { () throws(GrepvineError) in
+                GrepvineEntry(try codec.value(of: entry, at: key), entry)
+            }
         }
     }
 
-    /// Writes several values concurrently.
+    /// Writes several values concurrently, by default with the policy's lifetime. With `.keep`, it
+    /// writes one after the other.
     ///
     ///     try await client.strings.set(["a": "1", "b": "2"]).throwIfFailed()
     ///
@@ -40,20 +64,37 @@ extension GrepvineKeyspace {
     /// - Throws: Before any value is sent, `badValue` if one cannot be encoded, or the error of
     ///   reading the policy's tags. Otherwise only `CancellationError`, after which any of the
     ///   values may have been written.
-    public func set(_ values: [ID: Value], expiration: GrepvineExpiration = .never) async throws
+    public func set(_ values: [ID: Value], expiration: GrepvineExpiration? = nil) async throws
         -> GrepvineBatchResult<ID>
     {
         let encoded = try values.map { (id: $0, key: key(for: $0), bytes: try codec.encode($1)) }
-        let stamp = try await stampForWrite()
-        let type = codec.contentType
-        var requests: [GrepvineKey: Request] = [:]
-        for (_, key, bytes) in encoded {
-            requests[key] =
-                rules.tags.isEmpty
-                ? .set(key, value: bytes, type, expiration, operations.writeLevel(of: key))
-                : .atomic(key, try .set(bytes, type, expiration, stamp: stamp))
+        let operations = operations.started()
+        var outcomes: KeyOperations.WriteOutcomes = [:]
+        if expiration == .keep {
+            try await client.observe(.setMany, batchSize: encoded.count) {
+                for (_, key, bytes) in encoded {
+                    do {
+                        outcomes[key] = .success(try await setKeepingExpiry(key, bytes, operations))
+                    } catch let failure as GrepvineError {
+                        outcomes[key] = .failure(failure)
+                    }
+                }
+            }
+        } else {
+            let generations = try await operations.generationsForWrite(of: rules.tags.keys)
+            let type = codec.contentType
+            var requests: [GrepvineKey: Request] = [:]
+            for (_, key, bytes) in encoded {
+                let record = try rules.record(bytes, type, generations, expiration)
+                requests[key] = .set(
+                    key, value: record.bytes, type, record.expiration,
+                    operations.writeLevel(of: key))
+            }
+            outcomes = try await operations.write(requests, as: .setMany)
+            if !rules.tags.isEmpty || expiration == nil && rules.policy.jitter != .zero {
+                outcomes = outcomes.mapValues { $0.mapError(\.withoutVersion) }
+            }
         }
-        let outcomes = try await operations.write(requests, as: .setMany)
         return result(of: outcomes, for: encoded.map { ($0.id, $0.key) })
     }
 
@@ -107,10 +148,9 @@ extension KeyOperations {
         async throws -> WriteOutcomes
     {
         try await client.observe(name, batchSize: requests.count) {
-            let items = requests.map { ($0, TypedRequest.writeOutcome(of: $1)) }
+            let items = requests.map { ($0, TypedRequest.receipt(for: $1)) }
             var outcomes: WriteOutcomes = [:]
-            for (key, result) in try await client.send(items, timeout: timeout) {
-                let outcome = result.flatMap { $0 }
+            for (key, outcome) in try await client.send(items, timeout: timeout) {
                 if case .success(let receipt) = outcome {
                     session?.record(receipt.version, of: key)
                 }

@@ -1,4 +1,5 @@
 public import GrepvineDistCore
+import GrepvineTransport
 
 /// An element of a feed of changes, or of a followed grep.
 @nonexhaustive public enum GrepvineFeedEvent<Update: Hashable & Sendable>: Hashable, Sendable {
@@ -33,15 +34,17 @@ struct Feed<Update: Hashable & Sendable>: AsyncSequence, Sendable {
     let retryFor: Duration
     /// Returns the update of a change or hit, or nil if the event is of the other kind.
     let update: @Sendable (ChangeEvent) -> Update?
+    /// Returns the events of a batch as a keyspace sees them, after a check of their values' tags.
+    var check: @Sendable ([ChangeEvent]) async throws -> [ChangeEvent] = { $0 }
 
     /// Creates an iterator. Each iterator reads the feed from its start.
     func makeAsyncIterator() -> Iterator {
-        Iterator(update: update, reader: FeedReader(client, query, retryFor: retryFor))
+        Iterator(feed: self, reader: FeedReader(client, query, retryFor: retryFor))
     }
 
     /// An iterator over a feed. Discarding it closes the stream on the node.
     struct Iterator: AsyncIteratorProtocol {
-        let update: @Sendable (ChangeEvent) -> Update?
+        let feed: Feed
         /// The source of batches; nil after an error.
         var reader: FeedReader?
         var pending: ArraySlice<Element> = []
@@ -50,7 +53,10 @@ struct Feed<Update: Hashable & Sendable>: AsyncSequence, Sendable {
         mutating func next(isolation actor: isolated (any Actor)?) async throws -> Element? {
             guard let reader else { return nil }
             do {
-                while pending.isEmpty { pending = try elements(of: try await reader.next())[...] }
+                while pending.isEmpty {
+                    let batch = try await reader.next()
+                    pending = try elements(try await checked(batch.events), of: batch)[...]
+                }
                 try Task.checkCancellation()
                 return pending.removeFirst()
             } catch {
@@ -60,15 +66,29 @@ struct Feed<Update: Hashable & Sendable>: AsyncSequence, Sendable {
             }
         }
 
-        private func elements(of batch: ChangeBatch) throws -> [Element] {
-            var elements = try batch.events.map { event -> Element in
+        /// Checks events, and waits for the end of an outage as long as the reader would.
+        private func checked(_ events: [ChangeEvent]) async throws -> [ChangeEvent] {
+            let deadline = SystemClock.instant() + feed.retryFor.clamped
+            while true {
+                do {
+                    return try await feed.check(events)
+                } catch let failure as GrepvineError
+                    where failure.isRetryable && SystemClock.instant() < deadline
+                {
+                    try await feed.client.backOff(8)
+                }
+            }
+        }
+
+        private func elements(_ events: [ChangeEvent], of batch: ChangeBatch) throws -> [Element] {
+            var elements = try events.map { event -> Element in
                 switch event {
                 case .flush(let version): return .flush(version)
                 case .gap(let gap):
                     return .gap(partitions: gap.partitions, reason: gap.reason.rawValue)
                 case .endOfExisting: return .endOfExisting
                 case .change, .hit, .move:
-                    guard let value = update(event) else {
+                    guard let value = feed.update(event) else {
                         throw GrepvineError.unexpectedResponse
                     }
                     return .update(value)

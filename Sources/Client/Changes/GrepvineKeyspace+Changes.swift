@@ -7,6 +7,9 @@ extension GrepvineKeyspace {
     /// gap. It may skip intermediate versions. If its node fails, it continues at another one, and
     /// drops versions that it has recently delivered. Writers never wait for it.
     ///
+    /// An invalidation is no change. A value whose tag has been invalidated by the time that the feed
+    /// reads it is delivered as a delete, unless `includesValues` is false.
+    ///
     /// Nothing is sent until iteration starts. With `.now`, every write that begins after the first
     /// checkpoint is in the feed. Changes have complete keys and encoded values, so that one invalid
     /// document does not end the feed; see ``id(of:)`` and ``value(of:)``.
@@ -41,14 +44,16 @@ extension GrepvineKeyspace {
             guard case .change(var change) = $0 else { return nil }
             change.omitsValue = !includesValues
             return change
+        } check: { [client] in
+            try await KeyOperations(client).checkedChanges($0)
         }
     }
 
     /// Streams the existing matches of a grep, and then each new version of a document that
     /// matches.
     ///
-    /// Each hit has all matching lines of its version. A document that is deleted or stops matching
-    /// causes no event.
+    /// Each hit has all matching lines of its version. A document that is deleted, is invalidated or
+    /// stops matching causes no event.
     ///
     /// - Parameters:
     ///   - query: The search, which applies as in ``grep(_:)``. The existing matches are searched at
@@ -66,6 +71,8 @@ extension GrepvineKeyspace {
         followed.start = start
         return Feed<GrepHit>(client: client, query: followed, retryFor: retryFor) {
             if case .hit(let hit) = $0 { hit.decoded() } else { nil }
+        } check: { [client] in
+            try await KeyOperations(client, consistency: .quorum).withoutInvalidHits($0)
         }
     }
 
@@ -84,5 +91,47 @@ extension GrepvineKeyspace {
         }
         guard change.contentType?.isCollection != true else { throw .collection(at: change.key) }
         return nil
+    }
+}
+
+extension KeyOperations {
+    /// Removes the headers of changed values, and turns the writes of invalid values into deletes.
+    fileprivate func checkedChanges(_ events: [ChangeEvent]) async throws -> [ChangeEvent] {
+        var indices: [Int] = []
+        var stored: [(key: GrepvineKey, value: StoredEntry)] = []
+        for case (let index, .change(let change)) in events.enumerated() {
+            guard let bytes = change.value, TagHeader.isPresent(in: bytes) else { continue }
+            let entry = StoredEntry(
+                value: bytes, contentType: change.contentType ?? .bytes, version: change.version,
+                expiry: change.expiry, mayBeStale: false)
+            indices.append(index)
+            stored.append((change.key, entry))
+        }
+        var events = events
+        for (position, found) in try await checked(stored).enumerated() {
+            let entry = found.current
+            events[indices[position]] = .change(
+                GrepvineChange(
+                    key: stored[position].key, version: found.entry.version,
+                    kind: entry == nil ? .delete : .set, contentType: entry?.contentType,
+                    expiry: entry?.expiry, value: entry?.value))
+        }
+        return events
+    }
+
+    /// Removes the hits in keys whose stored value is invalid.
+    fileprivate func withoutInvalidHits(_ events: [ChangeEvent]) async throws -> [ChangeEvent] {
+        func key(of event: ChangeEvent) -> GrepvineKey? {
+            if case .hit(let hit) = event { hit.key } else { nil }
+        }
+        let reads = Set(events.compactMap(key)).map {
+            (key: $0, request: TypedRequest.entry(of: $0, .quorum))
+        }
+        var stored: [GrepvineKey: StoredEntry] = [:]
+        for (key, result) in try await client.send(reads, stopsAtFailure: true, timeout: nil) {
+            stored[key] = try result.get()
+        }
+        let valid = try await current(stored)
+        return events.filter { key(of: $0).map { stored[$0] == nil || valid[$0] != nil } ?? true }
     }
 }

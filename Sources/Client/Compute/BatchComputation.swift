@@ -10,8 +10,8 @@ extension GrepvineKeyspace {
     ///
     /// A result is not stored if its key is written or deleted meanwhile. Unlike the call for one
     /// key, this one takes no leases, so concurrent callers may compute the same value. A stale value
-    /// counts as missing, and "not found" is not remembered. The timeout applies to each batch of
-    /// requests, and not to `compute`.
+    /// counts as missing, and "not found" is not remembered. If `compute` throws, the policy's
+    /// `staleIfError` applies if every missing ID has a last value. A timeout does not end `compute`.
     ///
     /// - Parameters:
     ///   - ids: The keys without the prefix. Duplicates are read once.
@@ -19,10 +19,25 @@ extension GrepvineKeyspace {
     ///     runs in the caller's task, and not at all if no ID is missing. Its reads bypass the near
     ///     cache.
     /// - Returns: The values by ID, without those that `compute` has left out.
-    /// - Throws: The error thrown by `compute`, `CancellationError`, a refused permission, or
+    /// - Throws: The error thrown by `compute`, `CancellationError`, a refusal, or
     ///   `timedOut` if the reads have waited too long for `maxInFlight`.
     public func getOrCompute(
         _ ids: some Sequence<ID>, _ compute: (_ missing: [ID]) async throws -> [ID: Value]
+    ) async throws -> [ID: Value] {
+        try await getOrCompute(ids) { missing, _ in try await compute(missing) }
+    }
+
+    /// Returns many values like the other form of the method, for a closure that adds tags to its
+    /// results or chooses their lifetimes.
+    ///
+    ///     let page = try await users.getOrCompute([7, 8, 9]) { missing, entries in
+    ///         for id in missing { entries[id] = .init(tags: ["user:\(id)"]) }
+    ///         return try await database.users(missing)
+    ///     }
+    public func getOrCompute(
+        _ ids: some Sequence<ID>,
+        _ compute: (_ missing: [ID], _ entries: inout [ID: GrepvineEntryOptions]) async throws ->
+            [ID: Value]
     ) async throws -> [ID: Value] {
         var keys: [GrepvineKey] = []
         var idsByKey: [GrepvineKey: ID] = [:]
@@ -31,12 +46,16 @@ extension GrepvineKeyspace {
             let key = key(for: id)
             if idsByKey.updateValue(id, forKey: key) == nil { keys.append(key) }
         }
-        let computation = BatchComputation(operations: operations, rules: rules)
+        let computation = BatchComputation(operations: operations.started(), rules: rules)
         let values = try await client.observe(.getOrComputeMany, batchSize: keys.count) {
             try await computation.values(of: keys) { missing in
-                let computed = try await compute(missing.compactMap { idsByKey[$0] })
-                let results = missing.map { ($0, idsByKey[$0].flatMap { computed[$0] }) }
-                return Dictionary(uniqueKeysWithValues: results).compactMapValues { $0 }
+                let ids = missing.compactMap { idsByKey[$0] }
+                var options = Dictionary(
+                    uniqueKeysWithValues: ids.map { ($0, GrepvineEntryOptions()) })
+                let computed = try await compute(ids, &options)
+                return zip(missing, ids).compactMap { key, id in
+                    computed[id].map { (key, $0, options[id] ?? GrepvineEntryOptions()) }
+                }
             }
         }
         var results: [ID: Value] = [:]
@@ -50,34 +69,41 @@ private struct BatchComputation<Value: Sendable>: Sendable {
     /// The version that each key must still have for its result to be stored.
     typealias Versions = [GrepvineKey: GrepvineVersion]
 
+    typealias Computed = (key: GrepvineKey, value: Value, options: GrepvineEntryOptions)
+
     let operations: KeyOperations
     let rules: ComputeRules<Value>
 
     private var client: GrepvineClient { operations.client }
 
     func values(
-        of keys: [GrepvineKey], _ compute: ([GrepvineKey]) async throws -> [GrepvineKey: Value]
+        of keys: [GrepvineKey], _ compute: ([GrepvineKey]) async throws -> [Computed]
     ) async throws -> [GrepvineKey: Value] {
         defer { keepCallerIsolation() }
         var failed: Set<GrepvineKey> = []
-        let level = rules.tags.isEmpty ? nil : client.tagLevel(for: keys)
-        let entries = try await operations.entries(
-            of: keys + rules.tags.keys, defaultLevel: level
-        ) {
+        let stored = try await operations.entries(of: keys, defaultLevel: nil) {
             try tolerate($1)
             failed.insert($0)
+        }
+        var entries: [GrepvineKey: CheckedEntry] = [:]
+        do {
+            entries = try await operations.checked(byKey: stored)
+        } catch let failure as GrepvineError {
+            try tolerate(failure)
+            failed.formUnion(stored.filter { !$0.value.needsNoCheck }.keys)
+            entries = try await operations.checked(byKey: stored.filter(\.value.needsNoCheck))
         }
         var values: [GrepvineKey: Value] = [:]
         var replaced: Versions = [:]
         var absent: [GrepvineKey] = []
-        var stamp = rules.tags.stamp(in: entries)
         for key in keys where !failed.contains(key) {
-            guard let entry = entries[key] else {
+            guard let found = entries[key] else {
                 absent.append(key)
                 continue
             }
+            let entry = found.entry
             operations.session?.record(entry.version, of: key)
-            if entry.isCurrent(for: stamp), !rules.isStale(entry, at: client.clusterTime) {
+            if found.state == .valid, !rules.isStale(entry, at: client.clusterTime) {
                 values[key] = rules.value(of: entry)
                 if values[key] == nil { client.instruments?.increment(.unreadableValues) }
             }
@@ -88,10 +114,11 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         client.instruments?.increment(.computeMisses, by: missing.count)
         guard !missing.isEmpty else { return values }
 
+        var generations: Generations = [:]
         do {
             if let problem = rules.problem { throw problem }
             if !replaced.isEmpty || !absent.isEmpty {
-                stamp = try await rules.tags.stampForWrite(client, timeout: operations.timeout)
+                generations = try await operations.generationsForWrite(of: rules.tags.keys)
             }
         } catch let failure as GrepvineError {
             try tolerate(failure)
@@ -103,12 +130,34 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         let renewal = Task { await renew(placeholders) }
         defer { renewal.cancel() }
         let isStored = !replaced.isEmpty || !placeholders.isEmpty
-        let computed = try await client.compute(isStored: isStored) { try await compute(missing) }
+        let start = SystemClock.instant()
+        let results: [Computed]
+        do {
+            results = try await client.compute(isStored: isStored) { try await compute(missing) }
+        } catch {
+            guard let last = await lastValues(of: missing, after: error) else { throw error }
+            return values.merging(last) { $1 }
+        }
         renewal.cancel()
         let versions = replaced.merging(await renewal.value) { $1 }
-        let results = missing.compactMap { key in computed[key].map { (key, $0) } }
-        try await store(results, over: versions, stamp)
-        return values.merging(results) { $1 }
+        try await store(results, over: versions, generations, since: start)
+        return values.merging(results.map { ($0.key, $0.value) }) { $1 }
+    }
+
+    /// Returns the last values of all these keys, or nil if the policy allows none for one of them.
+    private func lastValues(of keys: [GrepvineKey], after error: any Error) async
+        -> [GrepvineKey: Value]?
+    {
+        guard rules.policy.staleIfError > .zero, !Task.isCancelled else { return nil }
+        let reader = KeyOperations(client, consistency: .quorum)
+        guard let entries = try? await reader.checked(byKey: reader.entries(of: keys)) else {
+            return nil
+        }
+        let values = entries.compactMapValues { rules.lastValue(of: $0, at: client.clusterTime) }
+        guard values.count == keys.count else { return nil }
+        client.instruments?.increment(.computeStaleHits, by: values.count)
+        client.log("last-value-returned", error)
+        return values
     }
 
     private func tolerate(_ failure: GrepvineError) throws(GrepvineError) {
@@ -129,13 +178,33 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         return placeholders
     }
 
-    private func store(_ results: [(GrepvineKey, Value)], over versions: Versions, _ stamp: UInt64)
-        async throws
-    {
-        let steps = results.compactMap { key, value -> (GrepvineKey, ComputeCommand)? in
-            guard let version = versions[key], let value = try? rules.stored(value, stamp: stamp)
-            else { return nil }
-            return (key, .fill(ifVersion: version, value))
+    private func store(
+        _ results: [Computed], over versions: Versions, _ generations: Generations,
+        since start: Instant
+    ) async throws {
+        let storable = results.filter { versions[$0.key] != nil }
+        var known = generations
+        let added = TagSet(storable.flatMap(\.options.tags)).keys.filter { known[$0] == nil }
+        do {
+            if !added.isEmpty {
+                try await operations.synchronizeClock(by: storable[0].key)
+                known.merge(try await operations.generations(of: added, unchangedSince: start)) {
+                    $1
+                }
+            }
+        } catch let failure as GrepvineError {
+            if !failure.isRetryable { try tolerate(failure) }
+            client.log("computed-value-not-stored", failure)
+        }
+        var steps: [(GrepvineKey, ComputeCommand)] = []
+        for (key, value, options) in storable {
+            var own = generations
+            let tags = TagSet(options.tags).keys
+            for tag in tags { own[tag] = known[tag] }
+            guard let version = versions[key], tags.allSatisfy({ own[$0] != nil }),
+                let value = try? rules.stored(value, own, freshness: options.expiration)
+            else { continue }
+            steps.append((key, .fill(ifVersion: version, value)))
         }
         do {
             let stored = try await send(steps)

@@ -1,13 +1,25 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// One client's attempt to fill or refresh a key (docs/design/client.md). The lease keeps other
-/// clients from computing at the same time. The key's version decides whether a result is stored.
+/// One client's attempt to fill or refresh a key (docs/design/client.md). A new placeholder, and
+/// after a moment the lease, keep other clients from computing at the same time. The key's version decides whether a result is stored.
 ///
 /// A full cluster still accepts deletes, so its callers share only a computation that began after
 /// their call.
 struct Computation<Value: Sendable>: Sendable {
     typealias Outcome = FlightTable.Outcome
+    typealias Closure = @Sendable @concurrent (inout GrepvineEntryOptions) async throws -> Value?
+    /// The result of the closure.
+    private typealias Computed = (value: Value?, options: GrepvineEntryOptions)
+
+    /// The right by which a client computes.
+    private enum Claim {
+        /// It has written the placeholder, and takes the lease if the closure is not quick.
+        case placeholder
+        case lease(since: Instant)
+        /// It has waited long enough for others.
+        case none
+    }
 
     /// The state of the key at a time no earlier than `sentAt`.
     struct KeyState {
@@ -23,23 +35,29 @@ struct Computation<Value: Sendable>: Sendable {
     let rules: ComputeRules<Value>
     /// The time after which `compute` is cancelled.
     let timeLimit: Duration
-    let compute: @Sendable @concurrent () async throws -> Value?
-    private let holder = UInt64.random(in: 0 ... .max)
+    let compute: Closure
+    private let holder = UInt64.random(in: 1 ... .max)
     /// Whether the lease record may name `holder`.
     private(set) var mayHoldLease = false
     /// The marker of the "not found" result that the lease record held at the last attempt.
     private var notFoundMarker: GrepvineVersion?
     /// The other holders that the lease has had while this client waited.
     private var otherHolders: Set<[UInt8]> = []
-    /// The stamp of the tags from before `compute` started.
-    private var stamp: UInt64 = 0
+    /// The time until which this client leaves the key to the writer of a new placeholder.
+    private var defersUntil: Instant?
+    /// The placeholder that other clients would take for this client's running computation.
+    private var ownPlaceholder: GrepvineVersion?
+    /// The generations of the keyspace's tags from before `compute` started.
+    private var generations: Generations = [:]
+
+    private var operations: KeyOperations { KeyOperations(client) }
 
     var key: GrepvineKey { lookup.key }
 
     init(
         client: GrepvineClient, lookup: TaggedRead, rules: ComputeRules<Value>,
         timeLimit: Duration,
-        compute: @escaping @Sendable @concurrent () async throws -> Value?
+        compute: @escaping Closure
     ) {
         self.client = client
         self.lookup = lookup
@@ -57,11 +75,20 @@ struct Computation<Value: Sendable>: Sendable {
     /// The longest pause after a refresh that has stored nothing.
     private static var maxRefreshPause: Duration { .seconds(1) }
 
+    /// How long a computation runs without the lease.
+    private static var leaseDelay: Duration { .milliseconds(50) }
+    /// How long others wait for the writer of a placeholder to take the lease.
+    private static var claimLifetime: Duration { .milliseconds(400) }
+    /// The holder under which a client looks at the lease record, with a lease of no length.
+    private static var onlooker: UInt64 { 0 }
+
     /// Returns the key's value as soon as this or another client has computed it.
-    mutating func fill(detach: @escaping FlightTable.Detach) async -> Outcome {
+    ///
+    /// - Parameter isAbsent: Whether the caller has found no record of a value.
+    mutating func fill(isAbsent: Bool, detach: @escaping FlightTable.Detach) async -> Outcome {
         let outcome: Outcome
         do {
-            outcome = try await poll(detach)
+            outcome = try await poll(isAbsent: isAbsent, detach)
         } catch let failure as GrepvineError where client.computes(despite: failure) {
             outcome = Outcome(CacheFailure(cause: failure))
         } catch {
@@ -82,19 +109,23 @@ struct Computation<Value: Sendable>: Sendable {
         let (work, result) = start(isStored: false)
         defer { work.cancel() }
         switch await result.wait(until: deadline) ?? .failure(timeLimitFailure) {
-        case .success(let value): return Outcome(value, validAt: validAt)
+        case .success(let computed): return Outcome(computed.value, validAt: validAt)
         case .failure(let error): return Outcome(error)
         }
     }
 
     /// Starts `compute`. The task is never awaited, because the closure may ignore cancellation.
     private func start(isStored: Bool) -> (
-        work: Task<Void, Never>, result: OneShot<Result<Value?, any Error>>
+        work: Task<Void, Never>, result: OneShot<Result<Computed, any Error>>
     ) {
-        let result = OneShot<Result<Value?, any Error>>()
+        let result = OneShot<Result<Computed, any Error>>()
         let work = Task { [client, compute] in
             do {
-                result.set(.success(try await client.compute(isStored: isStored, compute)))
+                var options = GrepvineEntryOptions()
+                let value = try await client.compute(isStored: isStored) {
+                    try await compute(&options)
+                }
+                result.set(.success((value, options)))
             } catch {
                 result.set(.failure(error))
             }
@@ -108,7 +139,11 @@ struct Computation<Value: Sendable>: Sendable {
 
     /// Replaces a stale value, unless another client is doing so. If the value stays stale, pauses
     /// before it returns, so that the reads of a popular key do not repeat the attempt at once.
-    mutating func refresh() async {
+    ///
+    /// - Parameter grace: The time by which the record outlives the value.
+    mutating func refresh(grace: Duration) async {
+        let limit = rules.staleWindow + grace
+        func isStale(_ state: KeyState) -> Bool { state.ttl.map { $0 <= limit } ?? false }
         do {
             guard try await isStale(inspect(.inspect)) else { return }
             var leasedAt = try await acquire()
@@ -116,8 +151,7 @@ struct Computation<Value: Sendable>: Sendable {
             if let leasedAt {
                 let state = try await inspect(.inspect)
                 if isStale(state) {
-                    stamp = try await rules.tags.stampForWrite(client)
-                    try await run(from: state, leasedAt: leasedAt, detach: nil).check()
+                    try await run(from: state, .lease(since: leasedAt), detach: nil).check()
                 }
                 return await release()
             }
@@ -135,18 +169,23 @@ struct Computation<Value: Sendable>: Sendable {
         min(max((SystemClock.instant() - start) / 8, bounds.lowerBound), bounds.upperBound)
     }
 
-    private func isStale(_ state: KeyState) -> Bool {
-        state.ttl.map { $0 <= rules.staleWindow } ?? false
-    }
-
     /// Repeats `attempt` until it has a result. The holder may have died together with a node, so
     /// transient failures are tolerated for the length of the client's timeout.
-    private mutating func poll(_ detach: @escaping FlightTable.Detach) async throws -> Outcome {
+    private mutating func poll(isAbsent: Bool, _ detach: @escaping FlightTable.Detach) async throws
+        -> Outcome
+    {
+        var mayClaim = isAbsent
         let start = SystemClock.instant()
         var failingSince: Instant?
         while true {
             try Task.checkCancellation()
             do {
+                if mayClaim {
+                    mayClaim = false
+                    if let placeholder = try await claim() {
+                        return try await run(from: placeholder, .placeholder, detach: detach)
+                    }
+                }
                 if let outcome = try await attempt(detach) { return outcome }
                 failingSince = nil
             } catch let failure as GrepvineError where failure.isDueToClientLimit {
@@ -160,10 +199,45 @@ struct Computation<Value: Sendable>: Sendable {
         }
     }
 
+    /// Writes a placeholder and returns it, unless another computation may depend on the key's state.
+    private func claim() async throws -> KeyState? {
+        var step = try await send(.sharedPlaceholder)
+        if step.reply == .null {
+            // The version is that of a delete, an expired value or a placeholder. A holder renews its
+            // placeholder, but a refresh and a "not found" result leave the key as it is.
+            let maxAge = max(leaseTTL, ComputeCommand.maxPlaceholderAge * 2)
+            let isAbandoned =
+                age(of: step.version) > maxAge && rules.notFoundTTL == nil
+                && rules.staleWindow == .zero
+            guard isAbandoned || !step.version.isComputeBallot else { return nil }
+            step = try await send(.fill(ifVersion: step.version, nil))
+        }
+        guard step.reply == .ok else { return nil }
+        return KeyState(version: step.version, hasValue: false, sentAt: step.sentAt)
+    }
+
+    private func age(of version: GrepvineVersion) -> Duration {
+        client.clusterTime - version.clock.wall
+    }
+
+    /// Whether the writer of a new placeholder may be computing, and have yet to take the lease.
+    private mutating func isClaimed(_ state: KeyState) async throws -> Bool {
+        guard !state.hasValue, state.version.isComputeBallot, otherHolders.isEmpty,
+            age(of: state.version) < Self.claimLifetime
+        else { return false }
+        let limit = defersUntil ?? SystemClock.instant() + Self.claimLifetime
+        defersUntil = limit
+        guard SystemClock.instant() < limit else { return false }
+        let step = try await send(.acquire(holder: Self.onlooker, ttl: .zero, replacing: nil))
+        note(step.reply)
+        return otherHolders.isEmpty && notFoundMarker?.clock != state.version.clock
+    }
+
     /// Returns nil if the client has to wait and try again.
     private mutating func attempt(_ detach: @escaping FlightTable.Detach) async throws -> Outcome? {
         let state = try await inspect(.inspect)
         if state.hasValue, let outcome = try await read().outcome { return outcome }
+        if try await isClaimed(state) { return nil }
         if try await isNotFound(state) { return notFound(state) }
         let leasedAt = try await acquire()
         // Wait only for the first holder. While a tag keeps changing, none can store a value.
@@ -176,8 +250,8 @@ struct Computation<Value: Sendable>: Sendable {
             let (outcome, version) = try await read()
             guard outcome == nil, version == placeholder.version else { return outcome }
         }
-        stamp = try await rules.tags.stampForWrite(client)
-        return await run(from: placeholder, leasedAt: leasedAt, detach: detach)
+        let claim = leasedAt.map { Claim.lease(since: $0) } ?? Claim.none
+        return try await run(from: placeholder, claim, detach: detach)
     }
 
     private func notFound(_ state: KeyState) -> Outcome {
@@ -186,31 +260,32 @@ struct Computation<Value: Sendable>: Sendable {
 
     private func isNotFound(_ state: KeyState) async throws -> Bool {
         guard rules.notFoundTTL != nil, let notFoundMarker else { return false }
-        let stamp = try await rules.tags.currentStamp(client)
-        return notFoundMarker == Self.marker(of: state.version, stamp)
+        let generations = try await operations.generations(of: rules.tags.keys)
+        return notFoundMarker == Self.marker(of: state.version, generations)
     }
 
-    /// Returns the marker of a "not found" result. A tombstone has no stamp, so the marker depends
-    /// on both. Nodes only compare it.
-    private static func marker(of placeholder: GrepvineVersion, _ stamp: UInt64) -> GrepvineVersion
+    /// Returns the marker of a "not found" result. A tombstone has no tags, so the marker depends on
+    /// both. Nodes only compare it.
+    private static func marker(of placeholder: GrepvineVersion, _ generations: Generations)
+        -> GrepvineVersion
     {
-        GrepvineVersion(clock: placeholder.clock, origin: placeholder.origin ^ stamp)
+        let origin = generations.values.sorted().reduce(placeholder.origin) { hash, generation in
+            let key = SipHash.Key(low: generation.clock.rawValue, high: generation.origin)
+            return SipHash.hash(hash.grepvineBytes, key).low
+        }
+        return GrepvineVersion(clock: placeholder.clock, origin: origin)
     }
 
-    /// Returns the key's version, and its value unless that is unreadable or invalidated.
+    /// Returns the key's version, and its value unless that is unreadable or invalid.
     private func read() async throws -> (outcome: Outcome?, version: GrepvineVersion?) {
         let sentAt = SystemClock.instant()
-        let operations = KeyOperations(client, consistency: .quorum)
-        async let stamp = rules.tags.currentStamp(client)
-        guard let entry = try await operations.entry(of: key, atLeast: lookup.options.atLeast)
-        else {
-            return (nil, nil)
-        }
-        guard !entry.contentType.isCollection else { throw GrepvineError.collection(at: key) }
-        guard entry.isCurrent(for: try await stamp), let value = rules.value(of: entry) else {
-            return (nil, entry.version)
-        }
-        return (Outcome(value, entry.version, validAt: sentAt), entry.version)
+        let options = KeyOperations.ReadOptions(level: .quorum, atLeast: lookup.options.atLeast)
+        let read = TaggedRead(key: key, tags: rules.tags, options: options)
+        guard let found = try await read.entry(operations) else { return (nil, nil) }
+        let version = found.entry.version
+        guard !found.entry.contentType.isCollection else { throw GrepvineError.collection(at: key) }
+        guard let value = found.current.flatMap(rules.value(of:)) else { return (nil, version) }
+        return (Outcome(value, version, validAt: sentAt), version)
     }
 }
 
@@ -233,32 +308,45 @@ extension Computation {
     /// or its own value, after which this holder can store nothing.
     ///
     /// - Parameters:
-    ///   - leasedAt: Nil without the lease. Only the holder then replaces the placeholder, because
-    ///     each replacement keeps all other computations from storing.
+    ///   - claim: Only the holder of the lease replaces the placeholder, because each replacement
+    ///     keeps all other computations from storing.
     ///   - detach: Nil for a refresh, which ends as soon as its result is outdated.
-    private mutating func run(from state: KeyState, leasedAt: Instant?, detach: FlightTable.Detach?)
-        async
-        -> Outcome
+    private mutating func run(from state: KeyState, _ claim: Claim, detach: FlightTable.Detach?)
+        async throws -> Outcome
     {
+        if case .none = claim {} else if !state.hasValue { ownPlaceholder = state.version }
+        generations = try await operations.generationsForWrite(of: rules.tags.keys)
         guard !Task.isCancelled else { return Outcome(CancellationError()) }
+        let start = SystemClock.instant()
         let (work, result) = self.start(isStored: true)
+        defer { work.cancel() }
+        var leasedAt: Instant?
+        switch claim {
+        case .lease(let since): leasedAt = since
+        case .placeholder:
+            if await result.wait(until: start + Self.leaseDelay) == nil, !Task.isCancelled {
+                leasedAt = await acquireLate()
+            }
+        case .none: break
+        }
         let renewal = leasedAt.map { start in Task { [self] in try await keepRenewing(from: start) }
         }
-        defer {
-            work.cancel()
-            renewal?.cancel()
-        }
-        let start = SystemClock.instant()
+        defer { renewal?.cancel() }
         var isOutdated = false
         var placedAt = state.hasValue ? nil : state.sentAt
+        let firstRead = state.sentAt
         var state = state
         while true {
             let check =
                 SystemClock.instant() + Self.interval(since: start, within: Self.checkIntervals)
             switch await result.wait(until: min(check, start + timeLimit)) {
-            case .success(let value)?:
-                return isOutdated
-                    ? Outcome(value, validAt: state.sentAt) : await store(value, over: state)
+            case .success(let computed)?:
+                if !isOutdated, let stored = await store(computed, over: state, since: start) {
+                    return stored
+                }
+                // The checks during the computation did not know the tags that it has added.
+                let validAt = computed.options.tags.isEmpty ? state.sentAt : firstRead
+                return Outcome(computed.value, validAt: validAt)
             case .failure(let error)?: return Outcome(error)
             case nil: break
             }
@@ -276,13 +364,21 @@ extension Computation {
         }
     }
 
+    /// Takes the lease for a computation that has begun without it, in place of an earlier result.
+    private mutating func acquireLate() async -> Instant? {
+        if let leasedAt = try? await acquire() { return leasedAt }
+        return notFoundMarker == nil ? nil : try? await acquire()
+    }
+
     private func areTagsUnchanged() async throws -> Bool {
-        try await rules.tags.currentStamp(client) == stamp
+        try await operations.generations(of: rules.tags.keys) == generations
     }
 
     /// Checks the tags and the key's version, and replaces a placeholder before it can be purged.
     /// Returns true if the cluster does not reply, because `store` checks both again.
-    private func isUnchanged(_ state: inout KeyState, _ placedAt: inout Instant?) async -> Bool {
+    private mutating func isUnchanged(_ state: inout KeyState, _ placedAt: inout Instant?) async
+        -> Bool
+    {
         let checkedAt = SystemClock.instant()
         guard let areTagsUnchanged = try? await areTagsUnchanged() else { return true }
         guard areTagsUnchanged else { return false }
@@ -292,6 +388,7 @@ extension Computation {
                 return true
             }
             guard step.reply == .ok else { return false }
+            ownPlaceholder = step.version
             state.version = step.version
             state.sentAt = checkedAt
             placedAt = step.sentAt
@@ -307,21 +404,32 @@ extension Computation {
         return true
     }
 
-    /// Stores a result if the key still has the version in `state`. The callers receive the result
-    /// whatever happens.
-    private mutating func store(_ value: Value?, over state: KeyState) async -> Outcome {
+    /// Stores a result if the key still has the version in `state`, and no tag has been invalidated
+    /// since `start`. Returns nil if it has not.
+    private mutating func store(_ computed: Computed, over state: KeyState, since start: Instant)
+        async -> Outcome?
+    {
+        let (value, options) = computed
+        let added = TagSet(options.tags).keys.filter { generations[$0] == nil }
+        guard value != nil || added.isEmpty else { return nil }
         for attempt in 1...Self.maxStoreAttempts {
             do {
                 let checkedAt = SystemClock.instant()
-                let stored = try value.map { try rules.stored($0, stamp: stamp) }
-                guard try await areTagsUnchanged() else { break }
+                let late = try await operations.generations(of: added, unchangedSince: start)
+                let stored = try value.map {
+                    try rules.stored(
+                        $0, generations.merging(late) { $1 }, freshness: options.expiration)
+                }
+                guard late.count == added.count, try await areTagsUnchanged() else { break }
                 // Only the holder can record "not found", and a new placeholder would prevent that.
+                if value == nil, !mayHoldLease, ownPlaceholder != nil { _ = await acquireLate() }
                 guard value != nil || mayHoldLease else { break }
                 let step = try await send(.fill(ifVersion: state.version, stored))
                 guard step.reply == .ok else { break }
+                ownPlaceholder = value == nil ? step.version : nil
                 guard value == nil else { return Outcome(value, step.version, validAt: checkedAt) }
                 if let ttl = rules.notFoundTTL {
-                    let marker = Self.marker(of: step.version, stamp)
+                    let marker = Self.marker(of: step.version, generations)
                     await release(leaving: .init(placeholder: marker, ttl: ttl))
                 }
                 return Outcome(value, validAt: checkedAt)
@@ -336,7 +444,7 @@ extension Computation {
             }
         }
         client.instruments?.increment(.unstoredComputations)
-        return Outcome(value, validAt: state.sentAt)
+        return nil
     }
 }
 
@@ -361,12 +469,16 @@ extension Computation {
         let step = try await send(
             .acquire(holder: holder, ttl: leaseTTL, replacing: notFoundMarker))
         mayHoldLease = step.reply == .ok
-        notFoundMarker = nil
-        if case .bytes(let text) = step.reply {
-            notFoundMarker = GrepvineVersion(String(decoding: text, as: UTF8.self))
-            if notFoundMarker == nil { otherHolders.insert(text) }
-        }
+        note(step.reply)
         return mayHoldLease ? step.sentAt : nil
+    }
+
+    /// Notes the holder or the result that the reply to `acquire` has found in the lease record.
+    private mutating func note(_ reply: CommandReply) {
+        notFoundMarker = nil
+        guard case .bytes(let text) = reply, text != Self.onlooker.grepvineBytes else { return }
+        notFoundMarker = GrepvineVersion(String(decoding: text, as: UTF8.self))
+        if notFoundMarker == nil { otherHolders.insert(text) }
     }
 
     /// Renews the lease until the task is cancelled or the lease is lost.
@@ -376,7 +488,17 @@ extension Computation {
     }
 
     /// Releases the lease if this client may hold it. After two failures, the lease expires.
+    ///
+    /// If a new placeholder of this client remains, the record gets a marker that matches no "not
+    /// found" result. It tells others that they need not wait for the placeholder's writer.
     mutating func release(leaving result: ComputeCommand.NotFound? = nil) async {
+        var result = result
+        if result == nil, let own = ownPlaceholder, age(of: own) < Self.claimLifetime {
+            if !mayHoldLease { _ = await acquireLate() }
+            let marker = GrepvineVersion(clock: own.clock, origin: ~own.origin)
+            result = .init(placeholder: marker, ttl: Self.claimLifetime)
+        }
+        ownPlaceholder = nil
         guard mayHoldLease else { return }
         mayHoldLease = false
         let timeout = min(client.configuration.timeout, leaseTTL)
@@ -399,7 +521,7 @@ extension Computation {
                 to: request.request, from: .owner(Partition(of: key)), timeout: timeout,
                 failsFast: failsFast && client.configuration.computesDuringOutage)
         }.value
-        if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
+        if let time = reply.time { client.flights.noteClusterTime(time) }
         let outcome = try request.output(in: try reply.response())
         if case .error(let text, let code) = outcome.reply {
             throw GrepvineError(reply: text, code, isDefinite: true)

@@ -89,11 +89,30 @@ final class FlightTable: @unchecked Sendable {
     private var lastNumber: UInt64 = 0
     private var isShutDown = false
     private var offset = Duration.zero
+    private var nextClockCheck: Instant?
 
-    /// How far the cluster's clock was ahead of this machine's at the last reply to a computation.
-    var clockOffset: Duration {
-        get { lock.withLock { offset } }
-        set { lock.withLock { offset = newValue } }
+    let tagSightings = TagSightings()
+
+    private static let clockCheckInterval = Duration.seconds(60)
+
+    /// How far the cluster's clock was ahead of this machine's when that was last noted.
+    var clockOffset: Duration { lock.withLock { offset } }
+
+    func noteClusterTime(_ time: GrepvineTime) {
+        lock.withLock {
+            offset = time - SystemClock.wall()
+            nextClockCheck = SystemClock.instant() + Self.clockCheckInterval
+        }
+    }
+
+    /// Returns whether the caller must ask for the cluster's time. Once it is known, one caller does.
+    func claimClockCheck() -> Bool {
+        lock.withLock {
+            guard let due = nextClockCheck else { return true }
+            guard due <= SystemClock.instant() else { return false }
+            nextClockCheck = SystemClock.instant() + Self.clockCheckInterval
+            return true
+        }
     }
 
     /// The number of callers that wait for a computation.

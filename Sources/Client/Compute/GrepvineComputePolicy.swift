@@ -1,69 +1,160 @@
 public import GrepvineDistCore
 import GrepvineTransport
 
-/// The lifetime of a keyspace's computed values, and the tags that invalidate its values. See
-/// <doc:CachingPatterns>.
+/// The lifetime and the tags that every write of a keyspace gives its value, and when `getOrCompute`
+/// may return an old one. See <doc:CachingPatterns>.
+///
+/// A policy remembers which of its properties have been named, and `with(policy:)` changes only
+/// those.
 public struct GrepvineComputePolicy: Hashable, Sendable {
-    /// When a computed value stops being fresh: `.never`, `.at` a time, or `.after` a positive
-    /// duration.
-    public var expiration: GrepvineExpiration
-    /// How long the value is kept after `expiration`. During that time a call for one key returns it
-    /// at once, and starts one refresh in the background.
+    /// The properties that have been named, except for the tags.
+    private struct Named: Hashable {
+        var expiration: GrepvineExpiration?
+        var staleWhileRevalidate: Duration?
+        var notFoundTTL: Duration??
+        var jitter: Duration?
+        var staleIfError: Duration?
+        var staleIfSlowerThan: Duration??
+        var servesInvalidated: Bool?
+    }
+
+    private var named: Named
+
+    /// When a value stops being fresh, unless its write says otherwise: `.never`, `.at` a time, or
+    /// `.after` a positive duration.
+    public var expiration: GrepvineExpiration {
+        get { named.expiration ?? .never }
+        set { named.expiration = newValue }
+    }
+    /// How long the value is kept after `expiration`. During that time `getOrCompute` for one key
+    /// returns it at once, and starts one refresh in the background.
     ///
     /// Any value with at most this much time left counts as stale. A refresh is cancelled when its
     /// key is written or deleted, after `computeTimeout`, and at shutdown. After a failure, a call
     /// tries again within a second.
-    public var staleWhileRevalidate: Duration
+    public var staleWhileRevalidate: Duration {
+        get { named.staleWhileRevalidate ?? .zero }
+        set { named.staleWhileRevalidate = newValue }
+    }
     /// How long calls return nil without computing after a closure has returned nil. It must be
     /// positive, and counts as at most ten minutes. A write or delete of the key ends that time.
-    public var notFoundTTL: Duration?
-    /// The tags of the values, for ``GrepvineClient/invalidate(tag:timeout:)``. They also apply to
-    /// the keyspace's reads, and to `set` and `update`.
+    public var notFoundTTL: Duration? {
+        get { named.notFoundTTL ?? nil }
+        set { named.notFoundTTL = .some(newValue) }
+    }
+    /// The tags that writes give their values, for ``GrepvineClient/invalidate(tag:timeout:)``.
+    /// Reads do not depend on them.
     public var tags: [String]
+    /// The longest random time that is added to `expiration`, so that values which were written
+    /// together do not expire together.
+    public var jitter: Duration {
+        get { named.jitter ?? .zero }
+        set { named.jitter = newValue }
+    }
+    /// How long after its expiry `getOrCompute` returns the last value if the closure throws. The
+    /// value stays stored for that time, but is absent for all other calls.
+    public var staleIfError: Duration {
+        get { named.staleIfError ?? .zero }
+        set { named.staleIfError = newValue }
+    }
+    /// How long `getOrCompute` for one key waits for the closure before it returns the last value,
+    /// if `staleIfError` allows that. The computation goes on.
+    public var staleIfSlowerThan: Duration? {
+        get { named.staleIfSlowerThan ?? nil }
+        set { named.staleIfSlowerThan = .some(newValue) }
+    }
+    /// Whether the last value of `staleIfError` may be one whose tag has been invalidated.
+    public var servesInvalidated: Bool {
+        get { named.servesInvalidated ?? false }
+        set { named.servesInvalidated = newValue }
+    }
 
-    /// Creates a policy. By default a value never expires, and "not found" is not remembered.
+    /// Creates a policy. Nil leaves a property unnamed. By default a value never expires, no old
+    /// value is returned, and "not found" is not remembered.
     public init(
-        expiration: GrepvineExpiration = .never, staleWhileRevalidate: Duration = .zero,
-        notFoundTTL: Duration? = nil, tags: [String] = []
+        expiration: GrepvineExpiration? = nil, staleWhileRevalidate: Duration? = nil,
+        notFoundTTL: Duration? = nil, tags: [String] = [], jitter: Duration? = nil,
+        staleIfError: Duration? = nil, staleIfSlowerThan: Duration? = nil,
+        servesInvalidated: Bool? = nil
     ) {
-        self.expiration = expiration
-        self.staleWhileRevalidate = staleWhileRevalidate
-        self.notFoundTTL = notFoundTTL
+        named = Named(
+            expiration: expiration, staleWhileRevalidate: staleWhileRevalidate,
+            notFoundTTL: notFoundTTL.map { .some($0) }, jitter: jitter, staleIfError: staleIfError,
+            staleIfSlowerThan: staleIfSlowerThan.map { .some($0) },
+            servesInvalidated: servesInvalidated)
         self.tags = tags
+    }
+
+    /// Takes over the properties that `other` names, except for the tags.
+    mutating func adopt(_ other: GrepvineComputePolicy) {
+        let new = other.named
+        if let value = new.expiration { expiration = value }
+        if let value = new.staleWhileRevalidate { staleWhileRevalidate = value }
+        if let value = new.notFoundTTL { notFoundTTL = value }
+        if let value = new.jitter { jitter = value }
+        if let value = new.staleIfError { staleIfError = value }
+        if let value = new.staleIfSlowerThan { staleIfSlowerThan = value }
+        if let value = new.servesInvalidated { servesInvalidated = value }
     }
 }
 
-/// The rules by which a keyspace judges entries and stores results.
+/// What the closure of `getOrCompute` decides about the value that it returns.
+public struct GrepvineEntryOptions: Hashable, Sendable {
+    /// Tags for the value, in addition to the keyspace's.
+    public var tags: [String]
+    /// When the value stops being fresh; nil for the policy's `expiration`.
+    public var expiration: GrepvineExpiration?
+
+    /// Creates options. The defaults leave everything to the keyspace's policy.
+    public init(tags: [String] = [], expiration: GrepvineExpiration? = nil) {
+        self.tags = tags
+        self.expiration = expiration
+    }
+}
+
+/// The rules by which a keyspace judges entries and stores values.
 struct ComputeRules<Value: Sendable>: Sendable {
     let codec: GrepvineCodec<Value>
+    /// The policy, whose tags are in `tags` instead.
+    private(set) var policy: GrepvineComputePolicy
     var tags: TagSet
-    let staleWindow: Duration
-    private let expiration: GrepvineExpiration
-    private let configuredNotFoundTTL: Duration?
     /// Whether the caller accepts nil as a result.
     var isOptional = false
 
     init(_ policy: GrepvineComputePolicy, _ codec: GrepvineCodec<Value>) {
         self.codec = codec
+        self.policy = policy
+        self.policy.tags = []
         tags = TagSet(policy.tags)
-        staleWindow = policy.staleWhileRevalidate.clamped
-        expiration = policy.expiration
-        configuredNotFoundTTL = policy.notFoundTTL.map {
-            min($0.clamped, ComputeCommand.maxNotFoundTTL)
-        }
     }
 
-    /// Nil unless the caller accepts nil, and the policy remembers it.
-    var notFoundTTL: Duration? { isOptional ? configuredNotFoundTTL : nil }
+    mutating func adopt(_ other: GrepvineComputePolicy) {
+        policy.adopt(other)
+        tags = tags.union(TagSet(other.tags))
+    }
 
-    /// The reason why no result can be stored with this policy, if there is one.
+    var staleWindow: Duration { policy.staleWhileRevalidate.clamped }
+
+    /// Nil unless the caller accepts nil, and the policy remembers it.
+    var notFoundTTL: Duration? {
+        isOptional ? policy.notFoundTTL.map { min($0.clamped, ComputeCommand.maxNotFoundTTL) } : nil
+    }
+
+    /// The reason why no value can be stored with this policy, if there is one.
     var problem: GrepvineError? {
-        if expiration == .keep { return .notApplied(.badRequest, "a computed value has no expiry") }
-        if case .after(let ttl) = expiration, ttl <= .zero {
-            return .notApplied(.badRequest, "the time to live must be positive")
+        let durations = [staleWindow, policy.jitter, policy.staleIfError]
+        guard durations.allSatisfy({ $0 >= .zero }), notFoundTTL.map({ $0 > .zero }) != false else {
+            return .notApplied(.badRequest, "the durations of a policy must be positive")
         }
-        guard staleWindow < .zero || notFoundTTL.map({ $0 <= .zero }) == true else { return nil }
-        return .notApplied(.badRequest, "staleWhileRevalidate and notFoundTTL must be positive")
+        return Self.problem(of: policy.expiration)
+    }
+
+    private static func problem(of expiration: GrepvineExpiration) -> GrepvineError? {
+        if expiration == .keep {
+            return .notApplied(.badRequest, "a new value has no expiry to keep")
+        }
+        guard case .after(let ttl) = expiration, ttl <= .zero else { return nil }
+        return .notApplied(.badRequest, "the time to live must be positive")
     }
 
     /// Returns the value of an entry; nil if it is of another type.
@@ -77,19 +168,77 @@ struct ComputeRules<Value: Sendable>: Sendable {
         return expiry - now() <= staleWindow
     }
 
-    /// Returns a result as it is stored. Its expiry includes the time for which it is served stale.
-    func stored(_ value: Value, stamp: UInt64) throws(GrepvineError) -> ComputeCommand.Value {
+    /// Returns the value of an entry if the policy allows it in place of a computation's. An
+    /// invalidated one must not become part of another computed value (rule C7).
+    func lastValue(of found: CheckedEntry?, at now: GrepvineTime) -> Value? {
+        guard policy.staleIfError > .zero, let found, found.state != .unusable,
+            found.state != .invalidated || policy.servesInvalidated && !KeyOperations.isComputing,
+            found.entry.expiry.map({ now < $0 + policy.staleIfError.clamped }) != false
+        else { return nil }
+        return value(of: found.entry)
+    }
+
+    /// Returns the expiration of a value that is fresh until `freshness`, by default the policy's.
+    /// It includes the jitter, and the time for which the value is served stale.
+    func lifetime(_ freshness: GrepvineExpiration? = nil) throws(GrepvineError)
+        -> GrepvineExpiration
+    {
+        if let problem = problem ?? freshness.flatMap(Self.problem(of:)) { throw problem }
+        let jitter = policy.jitter.clamped.wholeMilliseconds
+        let extra = staleWindow + .milliseconds(jitter > 0 ? Int64.random(in: 0...jitter) : 0)
+        return switch freshness ?? policy.expiration {
+        case .never, .keep: .never
+        case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + extra))
+        case .at(let time): .at(time + extra)
+        }
+    }
+
+    /// Returns the bytes and the expiration of the record for a value.
+    ///
+    /// - Parameters:
+    ///   - expiration: Nil for the policy's, which `.keep` also is without an old value.
+    ///   - old: The valid value that is being changed, whose tags stay.
+    func record(
+        _ bytes: [UInt8], _ type: GrepvineContentType, _ generations: Generations,
+        _ expiration: GrepvineExpiration?, changing old: CheckedEntry? = nil
+    ) throws(GrepvineError) -> (bytes: [UInt8], expiration: GrepvineExpiration) {
+        var header = old?.header ?? TagHeader()
+        // A newer generation would revive a value that is invalidated during the change.
+        header.generations.merge(generations) { kept, _ in kept }
         invariant(
-            stamp != TagSet.invalidated && (stamp == TagSet.none) == tags.isEmpty, rule: "C7",
-            "a result is stamped with generations that existed before its computation")
-        let expiration: GrepvineExpiration =
-            switch expiration {
-            case .never, .keep: .never
-            case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + staleWindow))
-            case .at(let time): .at(time + staleWindow)
-            }
-        return ComputeCommand.Value(
-            try codec.encode(value), codec.contentType, expiration, stamp: stamp)
+            !header.generations.values.contains(.zero), rule: "C7",
+            "a value has generations that existed before it was computed")
+        var lifetime = expiration ?? .keep
+        if expiration == nil || expiration == .keep && old == nil { lifetime = try self.lifetime() }
+        switch lifetime {
+        case .keep: break
+        case .never: header.grace = .zero
+        case .after, .at:
+            header.grace = .milliseconds(max(0, policy.staleIfError.clamped.wholeMilliseconds))
+        }
+        return (header.attached(to: bytes, type), lifetime.extended(by: header.grace))
+    }
+
+    /// Returns the result of a computation as it is stored.
+    func stored(_ value: Value, _ generations: Generations, freshness: GrepvineExpiration?)
+        throws(GrepvineError) -> ComputeCommand.Value
+    {
+        let type = codec.contentType
+        let (bytes, expiration) = try record(
+            try codec.encode(value), type, generations, try lifetime(freshness))
+        return ComputeCommand.Value(bytes, type, expiration)
+    }
+}
+
+extension GrepvineExpiration {
+    /// Returns the expiration of a record that outlives its value by `grace`.
+    func extended(by grace: Duration) -> GrepvineExpiration {
+        guard grace > .zero else { return self }
+        return switch self {
+        case .never, .keep: self
+        case .after(let ttl): .after(ttl.clamped + grace)
+        case .at(let time): .at(time + grace)
+        }
     }
 }
 
@@ -98,16 +247,25 @@ struct CacheFailure: Error {
     let cause: GrepvineError
 }
 
+extension GrepvineError {
+    /// Whether the error is a mistake in the application or its settings, and no outage.
+    var isRefusal: Bool {
+        let refusals: [Code] = [
+            .permissionDenied, .unauthenticated, .unauthorized, .tlsFailed, .wrongCluster,
+            .notRunning, .badConfiguration,
+        ]
+        return refusals.contains(code)
+    }
+}
+
 extension GrepvineClient {
-    /// The cluster's time, as of the last reply to a computation.
-    var clusterTime: GrepvineTime { SystemClock.wall() + flights.clockOffset }
+    /// The cluster's time, as of the last reply whose time was noted.
+    var clusterTime: GrepvineTime { memory?.now ?? SystemClock.wall() + flights.clockOffset }
 
     /// Whether `getOrCompute` runs its closure without the cluster after this failure.
     func computes(despite failure: GrepvineError) -> Bool {
-        let refusals: [GrepvineError.Code] = [
-            .permissionDenied, .unauthenticated, .unauthorized, .tlsFailed,
-        ]
-        return !refusals.contains(failure.code) && !failure.isDueToClientLimit
+        // The last requests of an application may outlive its client.
+        (!failure.isRefusal || failure == .clientShutDown) && !failure.isDueToClientLimit
             && (configuration.computesDuringOutage || !failure.isRetryable)
     }
 

@@ -7,8 +7,8 @@ extension GrepvineKeyspace {
     ///
     ///     let user = try await users.getOrCompute(7) { try await database.user(7) }
     ///
-    /// Concurrent callers in all processes share one computation, which runs under a lease. A caller
-    /// waits for one holder of that lease at most, and then computes the value itself. The result is
+    /// Concurrent callers in all processes share one computation. A caller waits for one other
+    /// process at most, and then computes the value itself. The result is
     /// not stored if the key is written or deleted meanwhile. A value that cannot be read or decoded
     /// is a miss, and a result that cannot be stored is returned nevertheless.
     /// The keyspace's policy gives the value its lifetime and tags. <doc:CachingPatterns> has the
@@ -22,10 +22,28 @@ extension GrepvineKeyspace {
     ///   - compute: Produces the value. It runs in a task of its own, which continues when its
     ///     callers time out or are cancelled. Its reads bypass the near cache.
     /// - Throws: The error thrown by the computation that the call shared, `CancellationError`,
-    ///   `timedOut`, or a refusal of the credentials or of a permission.
+    ///   `timedOut`, or a refusal, such as that of the cluster's name, the credentials or a permission.
     public func getOrCompute(
         _ id: ID,
         _ compute: @escaping @Sendable @concurrent () async throws -> Value
+    ) async throws -> Value {
+        try await getOrCompute(id) { (_: inout GrepvineEntryOptions) in try await compute() }
+    }
+
+    /// Returns a value like the other forms of the method, for a closure that adds tags to its
+    /// result or chooses its lifetime.
+    ///
+    ///     let order = try await orders.getOrCompute(7) { entry in
+    ///         let order = try await database.order(7)
+    ///         entry.tags = ["customer:\(order.customer)"]
+    ///         return order
+    ///     }
+    ///
+    /// The result is not stored if such a tag may have been invalidated since the closure started.
+    public func getOrCompute(
+        _ id: ID,
+        _ compute:
+            @escaping @Sendable @concurrent (inout GrepvineEntryOptions) async throws -> Value
     ) async throws -> Value {
         guard let value = try await value(of: key(for: id), isOptional: false, compute) else {
             preconditionFailure("a call that accepts no nil has shared the result of one that does")
@@ -42,17 +60,26 @@ extension GrepvineKeyspace {
         _ id: ID,
         _ compute: @escaping @Sendable @concurrent () async throws -> Value?
     ) async throws -> Value? {
+        try await value(of: key(for: id), isOptional: true) { _ in try await compute() }
+    }
+
+    /// Returns a value like the other forms of the method, for a closure that may find nothing, and
+    /// that adds tags or chooses the lifetime. A nil result with added tags is not remembered.
+    @_disfavoredOverload
+    public func getOrCompute(
+        _ id: ID,
+        _ compute:
+            @escaping @Sendable @concurrent (inout GrepvineEntryOptions) async throws -> Value?
+    ) async throws -> Value? {
         try await value(of: key(for: id), isOptional: true, compute)
     }
 
     @inline(__always)
     private func value(
-        of key: GrepvineKey, isOptional: Bool,
-        _ compute: @escaping @Sendable @concurrent () async throws -> Value?
+        of key: GrepvineKey, isOptional: Bool, _ compute: @escaping Computation<Value>.Closure
     ) async throws -> Value? {
-        let options = operations.readOptions(for: key)
-        let read = TaggedRead(key, rules.tags, options, client)
-        let cached = try read.cachedEntry(in: client)
+        let read = TaggedRead(key: key, tags: rules.tags, options: operations.readOptions(for: key))
+        let cached = try read.cachedEntry(operations)
         if let value = hit(cached ?? nil, at: key) { return value }
         guard client.instruments != nil else {
             return try await value(of: read, cached, isOptional: isOptional, compute)
@@ -64,8 +91,8 @@ extension GrepvineKeyspace {
 
     /// Returns the value of an entry that is readable and fresh, and counts the hit.
     @inline(never)
-    private func hit(_ entry: StoredEntry?, at key: GrepvineKey) -> Value? {
-        guard let entry, !rules.isStale(entry, at: client.clusterTime),
+    private func hit(_ found: CheckedEntry?, at key: GrepvineKey) -> Value? {
+        guard let entry = found?.current, !rules.isStale(entry, at: client.clusterTime),
             let value = rules.value(of: entry)
         else { return nil }
         client.instruments?.increment(.computeHits)
@@ -75,12 +102,12 @@ extension GrepvineKeyspace {
 
     /// Reads the key in the caller's task, and joins a flight only if that is no hit.
     private func value(
-        of read: TaggedRead, _ cached: StoredEntry??, isOptional: Bool,
-        _ compute: @escaping @Sendable @concurrent () async throws -> Value?
+        of read: TaggedRead, _ cached: CheckedEntry??, isOptional: Bool,
+        _ compute: @escaping Computation<Value>.Closure
     ) async throws -> Value? {
         let timeout = operations.timeout ?? client.configuration.computeTimeout
         let deadline = SystemClock.instant() + timeout
-        let found: Result<StoredEntry?, GrepvineError>
+        let found: Result<CheckedEntry?, GrepvineError>
         do {
             let entry =
                 if let cached { cached } else {
@@ -99,14 +126,15 @@ extension GrepvineKeyspace {
     /// read that has timed out in the client's own queue is repeated instead.
     @inline(__always)
     private func entry(of read: TaggedRead, _ timeout: Duration, until deadline: Instant)
-        async throws -> StoredEntry?
+        async throws -> CheckedEntry?
     {
         let hasFallback = client.configuration.computesDuringOutage
         var readTimeout = min(client.configuration.timeout, hasFallback ? timeout / 2 : timeout)
         while true {
             do {
-                return try await read.entry(
-                    in: client, timeout: readTimeout, failsFast: hasFallback)
+                var reader = KeyOperations(client)
+                reader.timeout = readTimeout
+                return try await read.entry(reader.started(), failsFast: hasFallback)
             } catch let failure as GrepvineError where failure.isDueToClientLimit {
                 let remaining = deadline - SystemClock.instant()
                 guard remaining > readTimeout / 2 else { throw failure }
@@ -117,9 +145,9 @@ extension GrepvineKeyspace {
 
     @inline(never)
     private func computedValue(
-        of read: TaggedRead, after found: Result<StoredEntry?, GrepvineError>, isOptional: Bool,
+        of read: TaggedRead, after found: Result<CheckedEntry?, GrepvineError>, isOptional: Bool,
         _ timeout: Duration, until deadline: Instant,
-        _ compute: @escaping @Sendable @concurrent () async throws -> Value?
+        _ compute: @escaping Computation<Value>.Closure
     ) async throws -> Value? {
         var rules = rules
         rules.isOptional = isOptional
@@ -142,26 +170,54 @@ extension GrepvineKeyspace {
 
 /// The parts of a call that its caller's task runs. The others run in a flight.
 extension Computation {
-    fileprivate func outcome(replacing entry: StoredEntry?, until deadline: Instant) async throws
+    fileprivate func outcome(replacing found: CheckedEntry?, until deadline: Instant) async throws
         -> Outcome
     {
-        // A value that can be read and was no hit is stale.
-        if let entry, let value = rules.value(of: entry) {
+        // A valid value that can be read and was no hit is stale.
+        if let found = found?.ifValid, let value = rules.value(of: found.entry) {
             client.instruments?.increment(.computeStaleHits)
             client.flights.refresh(key) {
                 var computation = self
-                await computation.refresh()
+                await computation.refresh(grace: found.header.grace)
             }
-            return Outcome(value, entry.version, validAt: .distantFuture)
+            return Outcome(value, found.entry.version, validAt: .distantFuture)
         }
-        if entry != nil { client.instruments?.increment(.unreadableValues) }
+        if found?.state == .valid { client.instruments?.increment(.unreadableValues) }
         client.instruments?.increment(.computeMisses)
-        return try await client.flights.outcome(
-            .computation(isOptional: rules.isOptional), of: lookup, as: Value.self, until: deadline
-        ) { detach in
-            var computation = self
-            return await computation.fill(detach: detach)
+        let isAbsent = found == nil
+        func flight(until deadline: Instant) async throws -> Outcome {
+            try await client.flights.outcome(
+                .computation(isOptional: rules.isOptional), of: lookup, as: Value.self,
+                until: deadline
+            ) { detach in
+                var computation = self
+                return await computation.fill(isAbsent: isAbsent, detach: detach)
+            }
         }
+        guard rules.lastValue(of: found, at: client.clusterTime) != nil else {
+            return try await flight(until: deadline)
+        }
+        let slowAt = rules.policy.staleIfSlowerThan.map { SystemClock.instant() + $0.clamped }
+        let limit = min(slowAt ?? deadline, deadline)
+        do {
+            return try await flight(until: limit)
+        } catch  where !(error is CacheFailure) && !Task.isCancelled {
+            if let last = await lastOutcome(after: error) { return last }
+            guard limit < deadline, limit <= SystemClock.instant() else { throw error }
+            return try await flight(until: deadline)
+        }
+    }
+
+    /// Returns the last value in place of a result, unless the key has been deleted or a tag has been
+    /// invalidated meanwhile. A refusal is never hidden.
+    private func lastOutcome(after error: any Error) async -> Outcome? {
+        if let failure = error as? GrepvineError, failure.isRefusal { return nil }
+        guard let found = try? await KeyOperations(client).latestEntry(of: key, rules.tags),
+            let value = rules.lastValue(of: found, at: client.clusterTime)
+        else { return nil }
+        client.instruments?.increment(.computeStaleHits)
+        client.log("last-value-returned", error)
+        return Outcome(value, found.entry.version, validAt: .distantFuture)
     }
 
     /// Computes a value without the cluster. A fenced caller shares no such computation, which may

@@ -1,10 +1,13 @@
 import GrepvineDistCore
+import GrepvineTransport
 
-/// The tags of a computed value (docs/design/client.md).
+/// The generation of each of some tags, by the tag's key. A missing tag has the generation zero.
+typealias Generations = [GrepvineKey: GrepvineVersion]
+
+/// The tags that a keyspace gives its values (docs/design/client.md).
 ///
-/// A tag is a hidden key whose version is its *generation*, and deleting it invalidates the tag. The
-/// value's record has a *stamp*: a hash of the generations from before its computation. Versions
-/// never repeat, so the loss of a tag can only cause a miss.
+/// A tag is a hidden key whose version is its *generation*, and deleting it invalidates the tag.
+/// Versions never repeat, so the loss of a tag can only cause a miss.
 struct TagSet: Hashable, Sendable {
     let keys: [GrepvineKey]
 
@@ -19,81 +22,124 @@ struct TagSet: Hashable, Sendable {
 
     var isEmpty: Bool { keys.isEmpty }
 
-    /// The stamp of a value without tags.
-    static let none: UInt64 = 0
-    /// The stamp while a tag is missing, as it is after an invalidation. No value may have it.
-    static let invalidated: UInt64 = 1
+    private static let prefixLength = TagKey.named("").bytes.count
 
-    /// Returns the stamp for the generations of `keys`, which is `none` only without tags. A missing
-    /// tag has the generation zero.
-    static func stamp(of generations: [GrepvineVersion]) -> UInt64 {
-        guard !generations.contains(.zero) else { return invalidated }
-        return generations.reduce(none) { stamp, generation in
-            let key = SipHash.Key(low: generation.clock.rawValue, high: generation.origin)
-            return max(invalidated + 1, SipHash.hash(stamp.grepvineBytes, key).low)
+    static func name(of tag: GrepvineKey) -> ArraySlice<UInt8> { tag.bytes[prefixLength...] }
+}
+
+extension KeyOperations {
+    /// Reads tags at QUORUM, which every invalidation has reached.
+    ///
+    /// - Parameter areCached: Whether the near cache stores the results.
+    func generations(of tags: [GrepvineKey], areCached: Bool = false) async throws -> Generations {
+        let options = ReadOptions(level: areCached ? nil : .quorum)
+        if tags.count == 1 {
+            return [tags[0]: try await client.perform(readCall(tags[0], options))?.version ?? .zero]
         }
+        let reads = tags.map { (key: $0, request: readRequest(for: $0, options)) }
+        var generations: Generations = [:]
+        for (tag, result) in try await client.send(reads, stopsAtFailure: true, timeout: timeout) {
+            generations[tag] = try result.get()?.version ?? .zero
+        }
+        return generations
     }
 
-    /// Returns the stamp that a current value has, given the entries of the tags.
-    func stamp(in entries: [GrepvineKey: StoredEntry]) -> UInt64 {
-        Self.stamp(of: keys.map { entries[$0]?.version ?? .zero })
+    /// Returns the generations for a value that is about to be computed or written, and creates the
+    /// tags that are missing. Its errors are definite, because a new tag changes no value.
+    func generationsForWrite(of tags: [GrepvineKey]) async throws -> Generations {
+        guard !tags.isEmpty else { return [:] }
+        let existing = try await generations(of: tags).filter { $0.value != .zero }
+        let created = try await create(tags.filter { existing[$0] == nil })
+        for (tag, generation) in existing { _ = client.noteTag(tag, generation) }
+        return existing.merging(created.mapValues(\.generation)) { $1 }
     }
 
-    /// Returns the stamp that a current value has, according to a quorum.
-    func currentStamp(_ client: GrepvineClient) async throws -> UInt64 {
-        guard !isEmpty else { return Self.none }
-        return stamp(in: try await KeyOperations(client, consistency: .quorum).entries(of: keys))
+    /// Returns the generations of tags that a computation has named only after it had begun, except
+    /// for those that may have been invalidated since its start (rule C7).
+    func generations(of tags: [GrepvineKey], unchangedSince start: Instant) async throws
+        -> Generations
+    {
+        try await create(tags).compactMapValues { $0.validSince <= start ? $0.generation : nil }
     }
 
-    /// Returns the stamp for a value that is about to be computed or written, and creates the tags
-    /// that are missing. Its errors are definite, because a new tag changes no value.
-    func stampForWrite(_ client: GrepvineClient, timeout: Duration? = nil) async throws -> UInt64 {
-        guard !isEmpty else { return Self.none }
-        var operations = KeyOperations(client, consistency: .quorum)
-        operations.timeout = timeout
-        let entries = try await operations.entries(of: keys)
-        var generations = keys.map { entries[$0]?.version ?? .zero }
-        for (index, key) in keys.enumerated() where entries[key] == nil {
-            do {
-                generations[index] = try await operations.execute(
-                    AtomicCommand(.createTag), on: key
-                ).version
-            } catch let failure as GrepvineError {
-                throw failure.with(.notApplied)
+    /// Creates tags unless they exist. None of them has been invalidated after its `validSince`.
+    private func create(_ tags: [GrepvineKey]) async throws
+        -> [GrepvineKey: (generation: GrepvineVersion, validSince: Instant)]
+    {
+        let steps = tags.map {
+            (key: $0, request: TypedRequest.outcome(of: AtomicCommand(.createTag), on: $0))
+        }
+        var created: [GrepvineKey: (generation: GrepvineVersion, validSince: Instant)] = [:]
+        do {
+            for (tag, result) in try await client.send(
+                steps, stopsAtFailure: true, timeout: timeout, overloadTimeout: .milliseconds(100))
+            {
+                let (reply, generation) = try result.get()
+                var replaced: GrepvineVersion?
+                switch reply {
+                case .error(let text, let code):
+                    throw GrepvineError(reply: text, code, isDefinite: true)
+                case .bytes(let text):
+                    replaced = GrepvineVersion(String(decoding: text, as: UTF8.self))
+                default: break
+                }
+                guard generation != .zero else { throw GrepvineError.unexpectedResponse }
+                created[tag] = (generation, client.noteTag(tag, generation, replacing: replaced))
             }
+        } catch let failure as GrepvineError {
+            throw failure.with(.notApplied)
         }
-        guard !generations.contains(.zero) else { throw GrepvineError.unexpectedResponse }
-        return Self.stamp(of: generations)
+        return created
     }
 }
 
-extension StoredEntry {
-    /// Whether no tag has been invalidated since the computation of the value began.
+/// The times at which a client first saw the recent versions of tags. They show that a version is
+/// older than a computation where timestamps cannot, because clocks may differ.
+final class TagSightings: @unchecked Sendable {
+    // Sendable: all mutable state is guarded by the lock.
+    private let lock = Lock()
+    private var latest: [GrepvineKey: (version: GrepvineVersion, validSince: Instant)] = [:]
+
+    /// The size at which all are forgotten, which can cost a computation that is not stored.
+    private static let maxCount = 4096
+
+    /// Notes a tag's version, and returns a time after which the tag has not been invalidated as
+    /// long as it has that version.
     ///
-    /// A reader without tags cannot tell that for a value that has some. It accepts the value as
-    /// other clients do, unless its result could be stored as current (rule C7).
-    @inline(__always)
-    func isCurrent(for stamp: UInt64) -> Bool {
-        guard stamp == TagSet.none else {
-            return stamp != TagSet.invalidated && self.stamp == stamp
+    /// - Parameters:
+    ///   - change: `version`, or the version of the missing tag if `version` has just replaced it.
+    ///   - age: The age of `change` according to its timestamp.
+    func note(
+        _ tag: GrepvineKey, _ version: GrepvineVersion, changedBy change: GrepvineVersion,
+        age: Duration
+    ) -> Instant {
+        var since = SystemClock.instant() - max(.zero, age.clamped - VersionClock.tolerance)
+        return lock.withLock {
+            if let seen = latest[tag], seen.version == version || seen.version == change {
+                since = min(since, seen.validSince)
+            }
+            if latest.count >= Self.maxCount { latest.removeAll() }
+            latest[tag] = (version, since)
+            return since
         }
-        return self.stamp == TagSet.none || !KeyOperations.isComputing
     }
 }
 
 extension GrepvineClient {
-    /// Returns the level for the tags of these keys, if the call names none. Tags go through the near
-    /// cache only if their values do.
-    func tagLevel(for keys: [GrepvineKey]) -> GrepvineConsistency? {
-        guard let nearCache, !keys.allSatisfy(nearCache.covers) else { return nil }
-        return configuration.readConsistency ?? .quorum
+    fileprivate func noteTag(
+        _ tag: GrepvineKey, _ version: GrepvineVersion, replacing replaced: GrepvineVersion? = nil
+    ) -> Instant {
+        let change = replaced ?? version
+        // A test's clock jumps, so its timestamps say nothing about the time that has passed.
+        let age = memory == nil || change == .zero ? clusterTime - change.clock.wall : .zero
+        return flights.tagSightings.note(tag, version, changedBy: change, age: age)
     }
 
-    /// Makes all values with this tag missing for the keyspaces whose policy has it, including
-    /// those whose computation is running. It takes one request, however many values have the tag.
+    /// Makes all values with this tag absent for every keyspace, including those whose computation
+    /// is running. It takes one request, however many values have the tag.
     ///
-    /// The old values stay until they are replaced, expire or are evicted, so grep and other clients
-    /// still find them. <doc:CachingPatterns> has the details.
+    /// The old values stay stored until they are replaced, expire or are evicted, so Redis clients
+    /// and `grepvine grep` still find them. <doc:CachingPatterns> has the details.
     ///
     /// - Parameters:
     ///   - tag: The name of the tag, which needs the permissions of a key with that name. A tag that
@@ -104,8 +150,10 @@ extension GrepvineClient {
     public func invalidate(tag: String, timeout: Duration? = nil) async throws {
         var operations = KeyOperations(self)
         operations.timeout = timeout
+        let key = TagKey.named(tag)
         try await observe(.invalidate) {
-            _ = try await operations.execute(AtomicCommand(.invalidateTag), on: TagKey.named(tag))
+            let outcome = try await operations.execute(AtomicCommand(.invalidateTag), on: key)
+            _ = noteTag(key, outcome.version)
         }
     }
 }

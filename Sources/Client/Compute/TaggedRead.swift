@@ -1,132 +1,88 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The read of a key and its tags in one round trip, to which an invalidated value is absent. Only
-/// calls of `getOrCompute` that have begun with equal reads share a flight.
+/// The read of a key and the check of its tags. Only calls of `getOrCompute` that have begun with
+/// equal reads share a flight.
 struct TaggedRead: Hashable, Sendable {
     let key: GrepvineKey
+    /// The tags that the value probably has, which are read in the same round trip.
     let tags: TagSet
     let options: KeyOperations.ReadOptions
-    private let tagOptions: KeyOperations.ReadOptions
 
-    init(
-        _ key: GrepvineKey, _ tags: TagSet, _ options: KeyOperations.ReadOptions,
-        _ client: GrepvineClient
-    ) {
-        self.key = key
-        self.tags = tags
-        self.options = options
-        let level = tags.isEmpty ? nil : options.level ?? client.tagLevel(for: [key])
-        tagOptions = KeyOperations.ReadOptions(level: level)
-    }
-
-    /// Returns the near cache's answer, or nil if the read must go to the cluster.
-    func cachedEntry(in client: GrepvineClient) throws -> StoredEntry?? {
-        guard client.nearCache != nil else { return nil }
-        let operations = KeyOperations(client)
+    /// Returns the near cache's answer, or nil if the key or a tag must be read from the cluster.
+    func cachedEntry(_ operations: KeyOperations) throws -> CheckedEntry?? {
         guard let cached = try operations.cachedEntry(of: key, options) else { return nil }
         guard let entry = cached else { return .some(nil) }
-        var generations: [GrepvineVersion] = []
-        for key in tags.keys {
-            guard let tag = try operations.cachedEntry(of: key, tagOptions) else { return nil }
-            generations.append(tag?.version ?? .zero)
-        }
-        return .some(entry.isCurrent(for: TagSet.stamp(of: generations)) ? entry : nil)
+        guard let checked = operations.checkedInCache(entry) else { return nil }
+        return checked
     }
 
-    /// Reads the key from the cluster.
+    /// Reads the key from the cluster. A chunked collection is not reassembled.
     ///
     /// - Parameter failsFast: Whether the read fails at once during an outage.
-    @inline(__always)
-    func entry(in client: GrepvineClient, timeout: Duration?, failsFast: Bool = false)
-        async throws -> StoredEntry?
-    {
+    func entry(_ operations: KeyOperations, failsFast: Bool = false) async throws -> CheckedEntry? {
         try Task.checkCancellation()
-        let calls = try makeCalls(client, timeout: timeout, failsFast: failsFast)
+        let client = operations.client
+        let usesCache = operations.isCached(key, options)
+        let value = try operations.readCall(key, options)
+        let quorum = KeyOperations.ReadOptions(level: .quorum)
+        let tagReads = usesCache ? [] : try tags.keys.map { try operations.readCall($0, quorum) }
         // All reads are submitted before one is awaited, so that they share frames.
-        try await client.submitOnceStarted(calls.value.call)
-        for tag in calls.tags { try await client.submitOnceStarted(tag.read.call) }
-        await client.waitUntilComplete(calls.value.call)
-        for tag in calls.tags { await client.waitUntilComplete(tag.read.call) }
-        return try calls.takeEntry()
-    }
-
-    @inline(never)
-    private func makeCalls(_ client: GrepvineClient, timeout: Duration?, failsFast: Bool) throws
-        -> Calls
-    {
-        var operations = KeyOperations(client)
-        operations.timeout = timeout
-        var calls = Calls(value: try operations.readCall(key, options))
-        calls.value.call.failsFast = failsFast
-        for (index, key) in tags.keys.enumerated() {
-            let cached = try operations.cachedEntry(of: key, tagOptions)
-            calls.generations.append(cached??.version ?? .zero)
-            guard cached == nil else { continue }
-            let read = try operations.readCall(key, tagOptions)
+        for read in [value] + tagReads {
             read.call.failsFast = failsFast
-            calls.tags.append((index, read))
+            try await client.submitOnceStarted(read.call)
         }
-        return calls
-    }
-
-    /// The reads of the value, and of the tags that the near cache does not have.
-    private struct Calls {
-        let value: TypedCall<StoredEntry?>
-        var tags: [(index: Int, read: TypedCall<StoredEntry?>)] = []
-        /// The generations that the near cache has, and zero for the others.
-        var generations: [GrepvineVersion] = []
-
-        @inline(never)
-        func takeEntry() throws -> StoredEntry? {
-            let entry = try value.takeOutput()
-            var generations = generations
-            for (index, read) in tags {
-                generations[index] = try read.takeOutput()?.version ?? .zero
-            }
-            return entry?.isCurrent(for: TagSet.stamp(of: generations)) == true ? entry : nil
+        await client.waitUntilComplete(value.call)
+        for read in tagReads { await client.waitUntilComplete(read.call) }
+        guard let stored = try value.takeOutput() else { return nil }
+        var known: Generations = [:]
+        for (tag, read) in zip(tags.keys, tagReads) {
+            known[tag] = try read.takeOutput()?.version
         }
+        return try await operations.checked([(key, stored)], known: known, usesCache: usesCache)[0]
     }
 }
 
-/// The reads of a keyspace, which do not return invalidated values (rule C7).
+/// The reads of a keyspace, to which an invalidated value is absent (rule C7).
 extension KeyOperations {
+    /// - Parameter tags: The tags that the value probably has. They do not affect the result.
     @inline(__always)
-    func currentEntry(of key: GrepvineKey, _ tags: TagSet, atLeast: GrepvineVersion? = nil)
+    func currentEntry(of key: GrepvineKey, expecting tags: TagSet, atLeast: GrepvineVersion? = nil)
         async throws -> StoredEntry?
     {
-        guard tags.isEmpty else { return try await taggedEntry(of: key, tags, atLeast: atLeast) }
-        let entry = try await entry(of: key, atLeast: atLeast)
-        return entry?.isCurrent(for: TagSet.none) == true ? entry : nil
-    }
-
-    private func taggedEntry(of key: GrepvineKey, _ tags: TagSet, atLeast: GrepvineVersion?)
-        async throws -> StoredEntry?
-    {
-        let read = TaggedRead(key, tags, readOptions(for: key, atLeast: atLeast), client)
-        let entry =
-            if let cached = try read.cachedEntry(in: client) {
-                cached
-            } else {
-                try await client.observe(.get) {
-                    try await read.entry(in: client, timeout: timeout)
-                }
-            }
-        if let entry { session?.record(entry.version, of: key) }
-        return entry
-    }
-
-    func currentEntries(of keys: [GrepvineKey], _ tags: TagSet) async throws
-        -> [GrepvineKey: StoredEntry]
-    {
-        guard !tags.isEmpty, !keys.isEmpty else {
-            return try await entries(of: keys).filter { $0.value.isCurrent(for: TagSet.none) }
+        let operations = started()
+        guard tags.isEmpty else {
+            return try await operations.checkedEntry(of: key, tags, atLeast: atLeast)?.current
         }
-        let all = try await entries(of: keys + tags.keys, defaultLevel: client.tagLevel(for: keys))
-        let stamp = tags.stamp(in: all)
-        // A tag has no stamp itself, so this also drops the entries of the tags.
-        let current = all.filter { $0.value.isCurrent(for: stamp) }
-        for (key, entry) in current { session?.record(entry.version, of: key) }
-        return current
+        guard let entry = try await operations.entry(of: key, atLeast: atLeast) else { return nil }
+        return entry.needsNoCheck ? entry : try await operations.current([key: entry])[key]
+    }
+
+    /// Reads a key and checks its value.
+    func checkedEntry(of key: GrepvineKey, _ tags: TagSet, atLeast: GrepvineVersion? = nil)
+        async throws -> CheckedEntry?
+    {
+        let options = readOptions(for: key, atLeast: atLeast)
+        let read = TaggedRead(key: key, tags: tags, options: options)
+        var found = try read.cachedEntry(self)
+        if found == nil { found = try await client.observe(.get) { try await read.entry(self) } }
+        guard let checked = found ?? nil else { return nil }
+        session?.record(checked.entry.version, of: key)
+        guard checked.entry.contentType.isChunked else { return checked }
+        guard let whole = try await reassembled(checked.entry, of: key, options.level) else {
+            return nil
+        }
+        return try await self.checked([(key, whole)])[0]
+    }
+
+    /// Reads a key for a write that depends on it: at QUORUM, and never from the near cache.
+    func latestEntry(of key: GrepvineKey, _ tags: TagSet) async throws -> CheckedEntry? {
+        try await TaggedRead(key: key, tags: tags, options: ReadOptions(level: .quorum)).entry(self)
+    }
+
+    /// Reads several keys, and returns the valid values without their headers.
+    func currentEntries(of keys: [GrepvineKey]) async throws -> [GrepvineKey: StoredEntry] {
+        let operations = started()
+        return try await operations.current(try await operations.entries(of: keys))
     }
 }

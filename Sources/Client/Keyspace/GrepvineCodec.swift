@@ -16,6 +16,8 @@ public struct GrepvineCodec<Value: Sendable>: Sendable {
     var contentType: GrepvineContentType
     /// Whether `decode` accepts any bytes, including the internal format of a collection.
     fileprivate var isRaw = false
+    /// Whether a value is stored as it is, even if it has a `TagHeader`.
+    fileprivate(set) var isVerbatim = false
     let encode: @Sendable (Value) throws(GrepvineError) -> [UInt8]
     let decode: @Sendable ([UInt8], _ key: GrepvineKey) throws(GrepvineError) -> Value
 
@@ -59,6 +61,9 @@ extension GrepvineCodec {
 extension GrepvineCodec<[UInt8]> {
     static let bytes = Self(
         contentType: .bytes, isRaw: true, encode: { $0 }, decode: { bytes, _ in bytes })
+    static let verbatim = Self(
+        contentType: .bytes, isRaw: true, isVerbatim: true, encode: { $0 },
+        decode: { bytes, _ in bytes })
 }
 
 extension GrepvineCodec<Data> {

@@ -1,7 +1,7 @@
 public import GrepvineDistCore
 
-/// Reading and changing parts of a JSON document. An owner of the key evaluates the path, so the
-/// rest of the document is not sent to the client. These calls need a majority of the key's owners.
+/// Reading and changing parts of a JSON document. The client reads the document to check its tags,
+/// and an owner of the key evaluates the path. These calls need a majority of the key's owners.
 extension GrepvineKeyspace {
     private var json: JSONCoder { JSONCoder(client.configuration) }
 
@@ -21,21 +21,34 @@ extension GrepvineKeyspace {
         _ id: ID, path: String, as type: Part.Type
     ) async throws -> [Part]? {
         let key = key(for: id)
-        // The reply to a path has no stamp, so the whole value is read where that matters.
-        if !rules.tags.isEmpty || KeyOperations.isComputing {
-            guard try await operations.currentEntry(of: key, rules.tags) != nil else { return nil }
-        }
-        switch try await run("json.get", key, path, as: .get).reply {
-        case .null: return nil
-        case .bytes(let bytes): return try json.decode(bytes, of: key) as [Part]
-        default: throw GrepvineError.unexpectedResponse
+        let operations = operations.started()
+        try Self.validate(path)
+        return try await client.observe(.get) {
+            var found = try await operations.latestEntry(of: key, rules.tags)?.ifValid
+            while let document = found {
+                if path == "$", document.form != nil {
+                    return [try json.decode(document.entry.value, of: key) as Part]
+                }
+                let (reply, version) = try await operations.execute(
+                    Self.command("json.get", path, in: document), on: key, isReadOnly: true)
+                guard reply != .null else { return nil }
+                guard case .bytes(let bytes) = reply else { throw GrepvineError.unexpectedResponse }
+                if version != document.entry.version {
+                    found = try await operations.latestEntry(of: key, rules.tags)?.ifValid
+                    guard found?.header == document.header, found?.form == document.form else {
+                        continue
+                    }
+                }
+                return try json.decode(bytes, of: key) as [Part]
+            }
+            return nil
         }
     }
 
     /// Atomically replaces the values at a path, or adds a member to an object, like `JSON.SET`.
     ///
-    /// The other bytes, the expiry and the content type stay, and the rule of the key's prefix
-    /// applies. Only the path `$` creates a key.
+    /// The other bytes, the tags, the expiry and the content type stay, and the rule of the key's
+    /// prefix applies. Only the path `$` creates a key, which then gets the policy's lifetime and tags.
     ///
     /// - Returns: The version of the document.
     /// - Throws: `badValue` if the part cannot be encoded. `badRequest` if the path is invalid or
@@ -64,7 +77,8 @@ extension GrepvineKeyspace {
     /// - Returns: The number of removed values; 0 if the key or the path does not exist.
     @discardableResult
     public func delete(_ id: ID, path: String) async throws -> Int {
-        let reply = try await run("json.del", key(for: id), path, as: .update).reply
+        let reply =
+            try await run("json.del", key(for: id), path, [], as: .update) ?? .integer(0)
         guard case .integer(let count) = reply else {
             throw GrepvineError.unexpectedResponse.indefinite
         }
@@ -82,7 +96,9 @@ extension GrepvineKeyspace {
     ) async throws -> [Number?] {
         let key = key(for: id)
         let step = try json.encode(amount)
-        let (reply, _) = try await run("json.numincrby", key, path, [step], as: .increment)
+        guard let reply = try await run("json.numincrby", key, path, [step], as: .increment) else {
+            throw Self.missingDocument
+        }
         do throws(GrepvineError) {
             guard case .byProtocol(.bytes(let bytes), _) = reply else { throw .unexpectedResponse }
             return try json.decode(bytes, of: key)
@@ -91,28 +107,90 @@ extension GrepvineKeyspace {
         }
     }
 
+    private static var missingDocument: GrepvineError {
+        .notApplied(.badRequest, "the key does not exist; nothing was written")
+    }
+
+    private static func validate(_ path: String) throws(GrepvineError) {
+        guard ["$", "$.", "$["].contains(path.prefix(2)) else {
+            throw .notApplied(.badRequest, "a JSON path begins with $. or $[; nothing was sent")
+        }
+    }
+
+    private static func command(
+        _ name: String, _ path: String, _ operands: [[UInt8]] = [], in document: CheckedEntry?
+    ) -> AtomicCommand {
+        // Deleting the root deletes the key, and not a wrapper's member.
+        let form = name == "json.del" && path == "$" ? nil : document?.form
+        return AtomicCommand(
+            [name.grepvineBytes, TaggedPath.translated(path, for: form).grepvineBytes] + operands)
+    }
+
+    /// Changes a valid document. Returns nil if the key has none.
+    private func run(
+        _ name: String, _ key: GrepvineKey, _ path: String, _ operands: [[UInt8]],
+        as operation: ObservedOperation.Name
+    ) async throws -> CommandReply? {
+        let operations = operations.started()
+        try Self.validate(path)
+        return try await client.observe(operation) {
+            let found = try await operations.latestEntry(of: key, rules.tags)
+            // The owner checks the path also if the key does not exist.
+            guard found == nil || found?.state == .valid else { return nil }
+            let command = Self.command(name, path, operands, in: found)
+            return try await operations.execute(command, on: key).reply
+        }
+    }
+
     private func write(_ name: String, _ key: GrepvineKey, _ path: String, _ json: [UInt8])
         async throws -> GrepvineWriteReceipt
     {
-        let (reply, version) = try await run(name, key, path, [json], as: .update)
-        guard reply == .ok else {
-            throw GrepvineError.notApplied(
-                .badRequest, "the parent of \(path) is not an object; nothing was written")
+        let operations = operations.started()
+        try Self.validate(path)
+        return try await client.observe(.update) {
+            let found = try await operations.latestEntry(of: key, rules.tags)
+            var command = Self.command(name, path, [json], in: found)
+            if found?.state != .valid {
+                if path == "$" { return try await create(name, key, json, over: found, operations) }
+                guard found == nil else { throw Self.missingDocument }
+            } else if path == "$", let found,
+                name == "json.set" || json.first != UInt8(ascii: "{")
+            {
+                // The whole document is replaced, as it is by a patch that is no object.
+                command = Self.command(
+                    found.form == nil ? name : "json.set", path,
+                    [found.header.attached(to: json, .json)], in: nil)
+            }
+            let (reply, version) = try await operations.execute(command, on: key)
+            guard reply == .ok else {
+                throw GrepvineError.notApplied(
+                    .badRequest, "the parent of \(path) is not an object; nothing was written")
+            }
+            return GrepvineWriteReceipt(version: version)
         }
-        return GrepvineWriteReceipt(version: version)
     }
 
-    private func run(
-        _ name: String, _ key: GrepvineKey, _ path: String, _ operands: [[UInt8]] = [],
-        as operation: ObservedOperation.Name
-    ) async throws -> (reply: CommandReply, version: GrepvineVersion) {
-        guard ["$", "$.", "$["].contains(path.prefix(2)) else {
-            throw GrepvineError.notApplied(
-                .badRequest, "a JSON path begins with $. or $[; nothing was sent")
+    /// Creates a document with a JSON command, to which the rule of its prefix applies. Such a
+    /// command has no expiry, so the policy's takes a second request.
+    private func create(
+        _ name: String, _ key: GrepvineKey, _ json: [UInt8], over invalid: CheckedEntry?,
+        _ operations: KeyOperations
+    ) async throws -> GrepvineWriteReceipt {
+        let generations = try await operations.generationsForWrite(of: rules.tags.keys)
+        let record = try rules.record(json, .json, generations, nil)
+        if let invalid {
+            _ = try await operations.write(
+                AtomicCommand("del"), key, .version(invalid.entry.version))
         }
-        let command = AtomicCommand([name.grepvineBytes, path.grepvineBytes] + operands)
-        return try await client.observe(operation) {
-            try await operations.execute(command, on: key, isReadOnly: operation == .get)
+        let command = Self.command(name, "$", [record.bytes], in: nil)
+        let version = try await operations.execute(command, on: key).version
+        guard record.expiration != .never else { return GrepvineWriteReceipt(version: version) }
+        do {
+            return try await operations.write(key, as: .update) {
+                .expire(key, record.expiration, $0)
+            }
+        } catch let failure as GrepvineError {
+            throw failure.withoutVersion.indefinite
         }
     }
 }

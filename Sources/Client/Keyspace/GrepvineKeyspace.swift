@@ -35,24 +35,20 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
     ///   - consistency: The level of reads and writes, in place of the configuration's. Reads then
     ///     bypass the near cache. Atomic calls need a majority of the key's owners at every level,
     ///     and searches treat every level but `one` as `quorum`.
-    ///   - timeout: The time limit for each call, in place of the configuration's. It applies to
-    ///     each step of `update`, and not to `delete(matching:)`.
+    ///   - timeout: The time limit for each whole call, including its retries and waits.
     ///   - session: The session whose earlier reads and writes each read and search must reflect.
-    ///   - policy: The lifetimes of computed values. It replaces the whole policy, except that its
+    ///   - policy: The properties of the policy to change. Those that it does not name stay, and its
     ///     tags are added to the keyspace's.
-    ///   - tags: Further tags, such as one for a single ID.
+    ///   - tags: Further tags for the values that the copy writes, such as one for a single ID.
     public func with(
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil,
         session: GrepvineSession? = nil, policy: GrepvineComputePolicy? = nil, tags: [String]? = nil
     ) -> Self {
         var copy = self
-        if let policy {
-            copy.rules = ComputeRules(policy, codec)
-            copy.rules.tags = copy.rules.tags.union(rules.tags)
-        }
+        if let policy { copy.rules.adopt(policy) }
         if let tags { copy.rules.tags = copy.rules.tags.union(TagSet(tags)) }
         copy.operations.consistency = consistency ?? operations.consistency
-        copy.operations.timeout = timeout?.clamped ?? operations.timeout
+        copy.operations.timeout = timeout?.clamped ?? operations.timeLimit
         copy.operations.session = session ?? operations.session
         return copy
     }
@@ -73,13 +69,49 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
     /// Reads a value, like Redis's `GET`.
     ///
     /// - Returns: The value, or nil if the key does not exist or has expired, or if one of the
-    ///   policy's tags has been invalidated since the value was stored.
+    ///   value's tags has been invalidated.
     /// - Throws: `badValue` if the stored value cannot be decoded as `Value`, or `wrongType` if it
     ///   is a collection. Only `[UInt8]` and `Data` can hold a collection, in an internal format.
     public func get(_ id: ID) async throws -> Value? {
         let key = key(for: id)
-        guard let entry = try await operations.currentEntry(of: key, rules.tags) else { return nil }
+        guard let entry = try await operations.currentEntry(of: key, expecting: rules.tags) else {
+            return nil
+        }
         return try codec.value(of: entry, at: key)
+    }
+
+    /// Reads a value like ``get(_:)->Value?``, and keeps it from expiring while it is in use.
+    ///
+    ///     let session = try await sessions.get(cookie, sliding: .seconds(1800))
+    ///
+    /// If less than three quarters of `lifetime` are left, or the value has no expiry, the call sets
+    /// its time to live to `lifetime`. All other calls only read. The value keeps its tags.
+    ///
+    /// - Throws: `badRequest` if `lifetime` is below a millisecond. If the new expiry cannot be
+    ///   written because of an outage, the call logs `expiry-not-extended` and returns the value.
+    public func get(_ id: ID, sliding lifetime: Duration) async throws -> Value? {
+        guard lifetime >= .milliseconds(1) else {
+            throw GrepvineError.notApplied(
+                .badRequest,
+                "the lifetime is \(lifetime.clamped), the minimum is 1 millisecond; nothing was sent"
+            )
+        }
+        let key = key(for: id)
+        let operations = operations.started()
+        guard let found = try await operations.checkedEntry(of: key, rules.tags)?.ifValid else {
+            return nil
+        }
+        let value = try codec.value(of: found.entry, at: key)
+        do {
+            try await operations.synchronizeClock(by: key)
+            let left = found.entry.expiry.map { $0 - client.clusterTime } ?? .zero
+            if left < lifetime.clamped * 3 / 4 {
+                _ = try await operations.expire(key, found, .after(lifetime.clamped))
+            }
+        } catch let failure as GrepvineError where failure.isRetryable {
+            client.log("expiry-not-extended", failure)
+        }
+        return value
     }
 
     /// Reads a value like ``get(_:)->Value?``, with its version and expiry.
@@ -92,21 +124,22 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
         _ id: ID, atLeast version: GrepvineVersion? = nil
     ) async throws -> GrepvineEntry<Value>? {
         let key = key(for: id)
-        guard let entry = try await operations.currentEntry(of: key, rules.tags, atLeast: version)
+        guard
+            let entry = try await operations.currentEntry(
+                of: key, expecting: rules.tags, atLeast: version)
         else { return nil }
         return GrepvineEntry(try codec.value(of: entry, at: key), entry)
     }
 
-    /// Writes a value and replaces any existing one, like Redis's `SET`.
+    /// Writes a value with the policy's lifetime and tags, like Redis's `SET`. It replaces any
+    /// existing value, and that value's tags.
     ///
-    /// If the policy has tags, the value gets them. The call then needs a majority of the owners at
-    /// every level, and its error has no `version`.
+    /// If the policy has tags, the call needs a majority of their owners at every level. With tags
+    /// or jitter, its error has no `version`.
     ///
     /// - Parameters:
     ///   - id: The key without the prefix.
     ///   - value: The new value.
-    ///   - expiration: When the key expires; the policy's applies only to computed values. `.keep`
-    ///     needs a majority of the owners at every level.
     ///   - version: To retry a write that may have been applied, the `version` of its error. Pass
     ///     the same value and expiration. The write then takes effect at most once and never
     ///     overwrites a newer one; it fails with `conflict` if a newer write may have come first.
@@ -114,32 +147,65 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
     /// - Throws: `badValue` if the value cannot be encoded. If an error's `isDefinite` is false, the
     ///   write may have been applied.
     @discardableResult
+    public func set(_ id: ID, _ value: Value, retrying version: GrepvineVersion? = nil) async throws
+        -> GrepvineWriteReceipt
+    {
+        try await replace(key(for: id), try codec.encode(value), nil, retrying: version)
+    }
+
+    /// Writes a value like ``set(_:_:retrying:)``, with an expiration in place of the policy's.
+    ///
+    /// `.keep` keeps the expiry and the tags of a valid value, and needs a majority of the owners at
+    /// every level.
+    @discardableResult
     public func set(
-        _ id: ID, _ value: Value,
-        expiration: GrepvineExpiration = .never, retrying version: GrepvineVersion? = nil
+        _ id: ID, _ value: Value, expiration: GrepvineExpiration,
+        retrying version: GrepvineVersion? = nil
     ) async throws -> GrepvineWriteReceipt {
-        let key = key(for: id)
-        let bytes = try codec.encode(value)
-        guard rules.tags.isEmpty else { return try await setTagged(key, bytes, expiration) }
+        try await replace(key(for: id), try codec.encode(value), expiration, retrying: version)
+    }
+
+    @inline(__always)
+    private func replace(
+        _ key: GrepvineKey, _ bytes: [UInt8], _ expiration: GrepvineExpiration?,
+        retrying version: GrepvineVersion?
+    ) async throws -> GrepvineWriteReceipt {
+        let type = codec.contentType
+        guard rules.tags.isEmpty, expiration != nil || rules.policy.jitter == .zero,
+            expiration != .keep || version != nil || codec.isVerbatim
+        else { return try await replaceOnce(key, bytes, expiration) }
+        let record =
+            codec.isVerbatim
+            ? (bytes: bytes, expiration: expiration ?? .never)
+            : try rules.record(bytes, type, [:], expiration)
+        // The nodes refuse to retry a write that keeps the expiry.
+        let lifetime = expiration == .keep ? .keep : record.expiration
         return try await operations.write(key, as: .set) {
-            .set(key, value: bytes, codec.contentType, expiration, $0, retrying: version)
+            .set(key, value: record.bytes, type, lifetime, $0, retrying: version)
         }
     }
 
-    private func setTagged(_ key: GrepvineKey, _ bytes: [UInt8], _ expiration: GrepvineExpiration)
+    /// Writes a value whose record would differ in a retry, which therefore needs a new version.
+    private func replaceOnce(
+        _ key: GrepvineKey, _ bytes: [UInt8], _ expiration: GrepvineExpiration?
+    )
         async throws -> GrepvineWriteReceipt
     {
-        try await client.observe(.set) {
-            let command = try AtomicCommand.set(
-                bytes, codec.contentType, expiration, stamp: try await stampForWrite())
-            return GrepvineWriteReceipt(
-                version: try await operations.execute(command, on: key).version)
+        let operations = operations.started()
+        return try await client.observe(.set) {
+            guard expiration != .keep else {
+                return try await setKeepingExpiry(key, bytes, operations)
+            }
+            let generations = try await operations.generationsForWrite(of: rules.tags.keys)
+            let record = try rules.record(bytes, codec.contentType, generations, expiration)
+            do {
+                return try await operations.write(key, as: .set) {
+                    .set(key, value: record.bytes, codec.contentType, record.expiration, $0)
+                }
+            } catch let failure as GrepvineError {
+                throw failure.withoutVersion
+            }
         }
-    }
-
-    /// Returns the stamp that makes a value current until one of the policy's tags is invalidated.
-    func stampForWrite() async throws -> UInt64 {
-        try await rules.tags.stampForWrite(client, timeout: operations.timeout)
     }
 
     /// Deletes a key, whether it exists or not.
@@ -163,7 +229,8 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
 
     /// Changes the expiry of a key of any type, like Redis's `PEXPIRE`, `PEXPIREAT` and `PERSIST`.
     ///
-    /// The call needs a majority of the owners at every level, and resets the key's age.
+    /// The call needs a majority of the owners at every level, and resets the key's age. The value
+    /// keeps its tags.
     ///
     /// - Returns: A receipt, or nil if the key has no value.
     @discardableResult
@@ -171,19 +238,46 @@ public struct GrepvineKeyspace<ID: GrepvineID, Value: Sendable>: GrepvineKeyspac
         -> GrepvineWriteReceipt?
     {
         let key = key(for: id)
-        let receipt = try await operations.write(key, as: .setExpiration) {
-            .expire(key, expiration, $0)
+        let operations = operations.started()
+        return try await client.observe(.setExpiration) {
+            guard let found = try await operations.latestEntry(of: key, rules.tags)?.ifValid else {
+                return nil
+            }
+            return try await operations.expire(key, found, expiration)
         }
-        return receipt.existed ? receipt : nil
     }
 
     /// Returns the time that a key of any type has left on the cluster's clock, like Redis's
     /// `PTTL`. Returns nil if no expiry is pending, because the key has none or does not exist.
     public func timeToLive(of id: ID) async throws -> Duration? {
-        guard let (entry, now) = try await operations.timedEntry(of: key(for: id)) else {
+        let key = key(for: id)
+        let operations = operations.started()
+        guard let (stored, now) = try await operations.timedEntry(of: key, mode: .value) else {
             return nil
         }
-        return entry.expiry.map { max(.zero, $0 - now) }
+        let expiry = try await operations.checked([(key, stored)])[0].current?.expiry
+        return expiry.map { max(.zero, $0 - now) }
+    }
+}
+
+extension KeyOperations {
+    /// Ends the lifetime of a valid value at another time. Returns nil if the key is gone.
+    fileprivate func expire(
+        _ key: GrepvineKey, _ found: CheckedEntry, _ expiration: GrepvineExpiration
+    ) async throws -> GrepvineWriteReceipt? {
+        let receipt = try await write(key, as: .setExpiration) {
+            .expire(key, expiration.extended(by: found.header.grace), $0)
+        }
+        return receipt.existed ? receipt : nil
+    }
+}
+
+extension GrepvineError {
+    /// The error of a write that cannot be retried under its version.
+    var withoutVersion: GrepvineError {
+        var copy = self
+        copy.version = nil
+        return version == nil ? self : copy.with(outcome)
     }
 }
 
@@ -195,7 +289,7 @@ extension GrepvineClient {
     ///   - type: The type of the values. A `String` is stored as its text, and `[UInt8]` and `Data`
     ///     as their bytes. Any other type is stored as JSON, by the configuration's `jsonEncoder`.
     ///   - id: The type of the IDs, such as `Int` or `UUID`. The default is `String`.
-    ///   - policy: The lifetime of computed values, and the tags of all values.
+    ///   - policy: The lifetime and the tags that writes give their values.
     ///   - contentType: The content type to store with each value, such as `json` for strings that
     ///     are already encoded. The default follows from `type`.
     public func keyspace<ID, Value: Codable>(
@@ -223,8 +317,10 @@ extension GrepvineClient {
     /// All keys that are UTF-8, with their values as bytes.
     public var bytes: GrepvineKeyspace<String, [UInt8]> { GrepvineKeyspace(self, .bytes) }
 
-    /// All keys, with their values as bytes.
-    package var allKeys: GrepvineKeyspace<GrepvineKey, [UInt8]> { GrepvineKeyspace(self, .bytes) }
+    /// All keys, with their values as bytes. A write stores a `TagHeader` as one.
+    package var allKeys: GrepvineKeyspace<GrepvineKey, [UInt8]> {
+        GrepvineKeyspace(self, .verbatim)
+    }
 }
 
 /// A value with the metadata of its key.

@@ -17,6 +17,11 @@ public protocol GrepvineKeyspaceProtocol<ID, Value>: Sendable {
     /// Returns a value, or nil if the key does not exist or has expired.
     func get(_ id: ID) async throws -> Value?
 
+    /// Writes a value with the lifetime of the keyspace's policy.
+    @discardableResult
+    func set(_ id: ID, _ value: Value, retrying version: GrepvineVersion?) async throws
+        -> GrepvineWriteReceipt
+
     /// Writes a value. `version` is that of an earlier attempt, or nil.
     @discardableResult
     func set(
@@ -47,6 +52,14 @@ public protocol GrepvineKeyspaceProtocol<ID, Value>: Sendable {
 
 /// The methods that a fake need not implement.
 extension GrepvineKeyspaceProtocol {
+    /// Writes a value that never expires.
+    @discardableResult
+    public func set(_ id: ID, _ value: Value, retrying version: GrepvineVersion?) async throws
+        -> GrepvineWriteReceipt
+    {
+        try await set(id, value, expiration: .never, retrying: version)
+    }
+
     /// Calls the other form of the method, and runs `compute` itself if that finds nothing.
     public func getOrCompute(
         _ id: ID, _ compute: @escaping @Sendable @concurrent () async throws -> Value
@@ -79,9 +92,15 @@ extension GrepvineKeyspaceProtocol {
 
 /// The default arguments, which a requirement cannot have.
 extension GrepvineKeyspaceProtocol {
+    /// Writes a value with the lifetime of the keyspace's policy, and replaces any existing one.
+    @discardableResult
+    public func set(_ id: ID, _ value: Value) async throws -> GrepvineWriteReceipt {
+        try await set(id, value, retrying: nil)
+    }
+
     /// Writes a value and replaces any existing one.
     @discardableResult
-    public func set(_ id: ID, _ value: Value, expiration: GrepvineExpiration = .never) async throws
+    public func set(_ id: ID, _ value: Value, expiration: GrepvineExpiration) async throws
         -> GrepvineWriteReceipt
     {
         try await set(id, value, expiration: expiration, retrying: nil)

@@ -30,12 +30,32 @@ package struct KeyOperations: Sendable {
 
     let client: GrepvineClient
     var consistency: GrepvineConsistency?
-    var timeout: Duration?
     var session: GrepvineSession?
+    /// The limit that the caller has named for a whole call.
+    var timeLimit: Duration?
+    private var deadline: Instant?
+
+    /// The time that is left for the next request; nil for the configuration's `timeout`.
+    var timeout: Duration? {
+        get { deadline.map { max(.zero, $0 - SystemClock.instant()) } ?? timeLimit }
+        set {
+            timeLimit = newValue
+            deadline = nil
+        }
+    }
 
     package init(_ client: GrepvineClient, consistency: GrepvineConsistency? = nil) {
         self.client = client
         self.consistency = consistency
+    }
+
+    /// Returns the operations of one call, whose requests share the time limit from now on.
+    @inline(__always)
+    func started() -> Self {
+        guard deadline == nil, let timeLimit else { return self }
+        var copy = self
+        copy.deadline = SystemClock.instant() + timeLimit
+        return copy
     }
 
     /// Combines the level, the session and the task's fence.
@@ -122,20 +142,30 @@ package struct KeyOperations: Sendable {
     }
 
     /// Reads a key from the cluster, and returns it with the cluster's time. A string may lack its
-    /// bytes, and a chunked collection is not reassembled.
-    package func timedEntry(of key: GrepvineKey) async throws -> (StoredEntry, now: GrepvineTime)? {
+    /// bytes in the mode `header`, and a chunked collection is not reassembled.
+    package func timedEntry(of key: GrepvineKey, mode: ReadMode = .header) async throws
+        -> (StoredEntry, now: GrepvineTime)?
+    {
         let options = readOptions(for: key)
         let read = TypedRequest.entry(
             of: key, options.level ?? client.configuration.readConsistency,
-            atLeast: options.atLeast, mode: .header
+            atLeast: options.atLeast, mode: mode
         )
         return try await client.observe(.timeToLive) {
             try key.validate()
             let reply = try await client.reply(
                 to: read.request, from: .owner(Partition(of: key)), timeout: timeout)
+            if let time = reply.time { client.flights.noteClusterTime(time) }
             return try read.output(in: try reply.response())
                 .map { ($0, reply.time ?? SystemClock.wall()) }
         }
+    }
+
+    /// Makes sure that the client's `clusterTime` does not depend on its own clock being right.
+    ///
+    /// - Parameter key: Any key that the caller may read.
+    func synchronizeClock(by key: GrepvineKey) async throws {
+        if client.flights.claimClockCheck() { _ = try await timedEntry(of: key) }
     }
 
     /// Returns the level of a write, or nil for the cluster's default.

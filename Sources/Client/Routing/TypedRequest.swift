@@ -91,21 +91,6 @@ extension TypedRequest<GrepvineWriteReceipt> {
     }
 }
 
-extension TypedRequest<Result<GrepvineWriteReceipt, GrepvineError>> {
-    /// Wraps a plain write, or the atomic `SET` of a value with tags, whose reply may be an error.
-    static func writeOutcome(of request: Request) -> Self {
-        Self(request) {
-            switch $0 {
-            case .written(let receipt): .success(receipt)
-            case .atomic(.ok, let version): .success(GrepvineWriteReceipt(version: version))
-            case .atomic(.error(let text, let code), _):
-                .failure(GrepvineError(reply: text, code, isDefinite: true))
-            default: nil
-            }
-        }
-    }
-}
-
 extension TypedRequest<(reply: CommandReply, version: GrepvineVersion)> {
     static func outcome(of command: AtomicCommand, on key: GrepvineKey) -> Self {
         Self(.atomic(key, command)) {

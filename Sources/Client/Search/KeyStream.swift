@@ -72,7 +72,7 @@ struct ValueStream<ID: GrepvineID, Value: Sendable>: AsyncSequence, AsyncIterato
                 }
                 guard !keys.isEmpty else { return nil }
                 let entries = try await keyspace.operations.currentEntries(
-                    of: keys.map(\.key), keyspace.rules.tags)
+                    of: keys.map(\.key))
                 page = keys.compactMap { id, key in entries[key].map { (id, key, $0) } }[...]
                 remaining -= page.count
             }

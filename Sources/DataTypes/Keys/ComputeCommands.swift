@@ -61,7 +61,10 @@ extension AtomicCommand {
             guard value?.bytes == Array("\(holder)".utf8) else { return .null }
             value = result.map { record("\($0.placeholder)", $0.ttl) }
         case .createTag:
-            if value == nil { value = StoredValue([], .tag, expiry: context.now + TagKey.lifetime) }
+            guard value == nil else { break }
+            value = StoredValue([], .tag, expiry: context.now + TagKey.lifetime)
+            // The client learns from this version when the tag was last invalidated.
+            if let replaced = context.version { return .text("\(replaced)") }
         case .invalidateTag: value = nil
         }
         return .ok

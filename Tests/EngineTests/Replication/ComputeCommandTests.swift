@@ -257,13 +257,15 @@ struct ComputeCommandTests {
         let create = Request.atomic(tag, AtomicCommand(.createTag))
         let created = responses(to: [create, create, create], cluster)
         let first = try #require(entry(.get(tag, .quorum), cluster)).version
-        #expect(created == Array(repeating: .atomic(.ok, first), count: 3))
+        let replies: [CommandReply] = [.text("\(GrepvineVersion.zero)"), .ok, .ok]
+        #expect(created == replies.map { .atomic($0, first) })
         #expect(cluster.call([["DBSIZE"], ["KEYS", "*"]]).reply == ":0\r\n*0\r\n")
         let deleted = try send(.invalidateTag, on: tag, cluster)
         #expect(responses(to: [.get(tag, .quorum)], cluster) == [.entry(nil)])
         let again = try send(.invalidateTag, on: tag, cluster)
         #expect(deleted.reply == .ok && again.reply == .ok && again.version > deleted.version)
-        #expect(try send(.createTag, on: tag, cluster).version > again.version)
+        let recreated = try send(.createTag, on: tag, cluster)
+        #expect(recreated.version > again.version && recreated.reply == .text("\(again.version)"))
     }
 
     @Test("no other request writes the key of a tag")
