@@ -38,6 +38,22 @@ struct EvictionTests {
         #expect(Partition.all.allSatisfy { store.isConsistent($0) })
     }
 
+    @Test("a small value among large ones has time to be read, also as the last of its segment")
+    func smallAmongLarge() {
+        let store = Self.store()
+        var lost = 0
+        for number in stride(from: 1, to: 1200, by: 3) {
+            let small = Self.record(number, UInt64(number), 800)
+            #expect(store.merge(small) == .accepted)
+            for large in number + 1...number + 2 {
+                #expect(store.merge(Self.record(large, UInt64(large), 30_000)) == .accepted)
+            }
+            if number > 3, store.record(GrepvineKey("key-\(number - 3)")) == nil { lost += 1 }
+        }
+        #expect(store.statistics.evictions.unread > 500)
+        #expect(lost == 0)
+    }
+
     @Test(
         "keys that are read between bursts of writes stay, from the first fill on and after a refill",
         arguments: [

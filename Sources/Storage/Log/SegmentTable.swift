@@ -125,8 +125,12 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     /// Moves a segment to the back of the main queue.
     mutating func moveToMainQueue(_ number: Int) {
-        lastQueuePosition += 1
         states[number].queue = .main
+        moveToBack(number)
+    }
+
+    private mutating func moveToBack(_ number: Int) {
+        lastQueuePosition += 1
         states[number].queuePosition = lastQueuePosition
     }
 
@@ -309,6 +313,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         seal(open[queue.rawValue])
         open[queue.rawValue] = number
         states[number].isOpen = true
+        moveToBack(number)
         if let previous { append(.follows(previous)) }
         return number
     }
@@ -344,8 +349,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func seal(_ number: Int) {
         guard number != 0 else { return }
         change(number) { $0.isOpen = false }
-        // Its last records have just survived a scan, and need time to be read before the next.
-        if states[number].queue == .main { moveToMainQueue(number) }
+        // Its last records need time to be read before a scan, however long it has been open.
+        moveToBack(number)
         if states[number].deadBytes == states[number].tail { free(number) }
     }
 
