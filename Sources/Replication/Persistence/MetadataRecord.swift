@@ -42,6 +42,14 @@ enum MetadataRecord: Hashable {
     /// A member's entry in `MissedWrites`, which replaces its earlier ones.
     case missedWrites(PartitionSet, by: NodeID)
 
+    /// Whether the record begins, changes or ends a promise.
+    var concernsPromise: Bool {
+        switch self {
+        case .promise, .released, .fulfilled, .provisional: true
+        default: false
+        }
+    }
+
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
         var bytes = ByteWriter(capacity: 64)

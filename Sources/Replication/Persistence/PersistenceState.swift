@@ -7,6 +7,8 @@ import GrepvineStorage
 struct PersistenceState {
     /// Whether every write and promise that the previous boot acknowledged was found on disk.
     private(set) var isIntact = false
+    /// Whether the promises in the log still bind this boot.
+    private var keepsPromises = false
     /// Whether the log had every acknowledged write, except for those that a power failure loses.
     private(set) var startedComplete = false
     /// Describes corrupt or missing records, until they are recovered or their loss is accepted.
@@ -87,6 +89,10 @@ extension PersistenceState {
         metadataSequence = max(
             checkpoint?.metadataSequence ?? 0, loaded.metadataRecords.map(\.number).max() ?? 0)
         metadataSequence = min(metadataSequence, 1 << 63)  // Leaves room for increments.
+        // A node that was recovering some partitions has gone on promising in the others, where no
+        // other owner may have the intents of a committed transaction (rule C4).
+        let wasRecovering = checkpoint?.isComplete == false
+        keepsPromises = isIntact || wasRecovering
         var records = (checkpoint?.metadataRecords ?? []).compactMap(MetadataRecord.init(decoding:))
         let later = loaded.metadataRecords.filter { $0.number > checkpoint?.metadataSequence ?? 0 }
         for (_, bytes) in later.sorted(by: { $0.number < $1.number }) {
@@ -96,7 +102,8 @@ extension PersistenceState {
             case .evictedRecords(let notices)?: records.append(.evictedRecords(notices))
             case .missedWrites(let partitions, let member)?:
                 records.append(.missedWrites(partitions, by: member))
-            case let record? where persisted.isIntact: records.append(record)
+            case let record? where persisted.isIntact || wasRecovering && record.concernsPromise:
+                records.append(record)
             default: break
             }
         }
@@ -162,7 +169,8 @@ extension PersistenceState {
             // The version history must not deny a write that this proposer may have taken over.
             context.clock.advance(ballot.clock)
             let stored = store.find(key)?.version ?? .zero
-            guard isIntact, stored < ballot || transaction != nil && !stored.isReadModifyWrite
+            guard keepsPromises,
+                stored < ballot || transaction != nil && !stored.isReadModifyWrite
             else { return }
             promises.restore(
                 ballot, key, store.hash(of: key), for: transaction, now: context.now.instant)
