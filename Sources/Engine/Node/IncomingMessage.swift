@@ -138,9 +138,7 @@ struct IncomingMessage {
                 try decode(), request, from: sender, context, replica)
         case .horizonPropose:
             let message = try decode(HorizonProposeMessage.self)
-            guard context.admits(epoch: epoch, for: message.partition),
-                !replica.moves.delaysPurge(of: message.partition, context)
-            else { return }
+            guard context.admits(epoch: epoch, for: message.partition) else { return }
             node.tombstoneGC.handlePropose(message, request, from: sender, context, replica)
         case .horizonAck:
             node.tombstoneGC.handleAck(try decode(), request, from: sender, context, replica)
@@ -323,7 +321,9 @@ struct IncomingMessage {
     private func deliverPull(to node: Node) throws(Malformed) {
         let message = try decode(RecoveryPullMessage.self)
         let limit = node.recovery.limitOfLostWrites(node.context)
-        let reply = node.replica.handlePull(message, epoch: epoch, resetLimit: limit, node.context)
+        let awaitsPurge = node.tombstoneGC.awaitsResult(for: message.partition, node.replica)
+        let reply = node.replica.handlePull(
+            message, epoch: epoch, resetLimit: limit, awaitsPurge: awaitsPurge, node.context)
         guard let reply else { return }
         _ = node.context.send(.pullReply, request, reply, to: sender)
     }

@@ -28,8 +28,8 @@ package struct LocalMoves {
     private var catchUpEnds: [Partition: HybridTimestamp] = [:]
     /// The node's clock at the end of its latest catch-up.
     private(set) var caughtUpAt = HybridTimestamp(rawValue: 0)
-    /// Until when purges wait in the partitions that a learner is copying from this node.
-    private var purgeDelays: [Partition: Instant] = [:]
+    /// When a learner last asked this node for a page of each partition.
+    private var lastPages: [Partition: Instant] = [:]
     /// The partitions whose records this node no longer needs.
     private var obsolete: [Partition] = []
 
@@ -44,13 +44,16 @@ package struct LocalMoves {
 
     /// Whether a purge of tombstones would make a learner start its copy again (rule T5).
     package func delaysPurge(of partition: Partition, _ context: NodeContext) -> Bool {
-        guard !purgeDelays.isEmpty, let end = purgeDelays[partition] else { return false }
-        let learner = context.topology?.nextMove(of: partition)?.destination
-        return context.linkTime(of: learner ?? context.id) < end
+        guard !lastPages.isEmpty, let lastPage = lastPages[partition],
+            let learner = context.topology?.nextMove(of: partition)?.destination
+        else { return false }
+        // A complete copy may wait for the joint phases of other partitions to end.
+        let delay = context.timeouts.retry * (context.isReachable(learner) ? 60 : 10)
+        return context.linkTime(of: learner) < lastPage + delay
     }
 
-    mutating func delayPurge(of partition: Partition, until end: Instant) {
-        purgeDelays[partition] = end
+    mutating func delayPurge(of partition: Partition, _ context: NodeContext) {
+        lastPages[partition] = context.now.instant
     }
 
     package var dropCount: Int { obsolete.count }
@@ -79,7 +82,7 @@ package struct LocalMoves {
                 && old?.owners(of: partition).allSatisfy { new.member($0) != nil } == true
             forgetCatchUp(of: partition)
             receiving.remove(partition)
-            purgeDelays[partition] = nil
+            lastPages[partition] = nil
             drainLimits[partition] = new.isJoint(partition) ? context.clock.latest : nil
             if new.receivers(of: partition).contains(context.id) {
                 receiving.insert(partition)

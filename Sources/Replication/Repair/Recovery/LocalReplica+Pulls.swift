@@ -7,9 +7,11 @@ extension LocalReplica {
 
     /// Serves one page of a partition. Returns the encoded reply, or nil if the peer must ask again
     /// after its timeout.
+    ///
+    /// - Parameter awaitsPurge: Whether this replica is in a purge round of the partition.
     package func handlePull(
         _ request: RecoveryPullMessage, epoch: UInt64, resetLimit: HybridTimestamp? = nil,
-        _ context: NodeContext
+        awaitsPurge: Bool = false, _ context: NodeContext
     ) -> [UInt8]? {
         let partition = request.partition
         guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition) else {
@@ -32,9 +34,7 @@ extension LocalReplica {
         {
             return nil
         }
-        if request.purpose == .copy {
-            moves.delayPurge(of: partition, until: now + timeouts.retry * 10)
-        }
+        if request.purpose == .copy { moves.delayPurge(of: partition, context) }
         adoptHorizon(request.horizon, of: partition, context)
         var reply = RecoveryPullReplyMessage(
             status: .page, isRecovering: state(of: partition, context).isRecovering,
@@ -52,7 +52,10 @@ extension LocalReplica {
                     } != true, rule: "M3",
                 "a catch-up of \(partition) begins before the earlier promises have ended")
         }
-        if request.cursor == 0, isDraining(for: request, context) {
+        // A learner that misses a purge must drop its copy, and would then be absent from the
+        // joint quorum (rule M8).
+        let isTooEarly = request.purpose == .copy ? awaitsPurge : isDraining(for: request, context)
+        if request.cursor == 0, isTooEarly {
             reply.status = .draining
         } else if request.cursor == 0, store.digest(of: partition) == request.digest {
             reply.status = .equal

@@ -8,7 +8,7 @@ package struct RecoveryPullMessage: DecodablePeerMessage, WireStruct, Equatable 
     package static let layout = WireLayout(
         Self.init, \.partition, \.cursor, \.digest, \.horizon, \.purpose, \.fingerprints)
 
-    var partition: Partition
+    package var partition: Partition
     /// 0 for the first page; afterwards the `next` cursor of the previous reply.
     var cursor: UInt64
     var digest: PartitionDigest
@@ -82,7 +82,8 @@ struct RecoveryPullReplyMessage: RecordPageMessage, WireStruct {
         case notOwner = 2
         /// The digests differ, and the request had no fingerprints.
         case differs = 3
-        /// Promises from before the joint phase have yet to end (rule M3).
+        /// Promises from before the joint phase have yet to end (rule M3), or a purge round from
+        /// before the copy (rule M8).
         case draining = 4
     }
 

@@ -86,6 +86,12 @@ package struct TombstoneGC {
 
     /// Number of running and queued rounds.
     package var inProgressCount: Int { rounds.count + agreedRounds.count + queue.count }
+
+    /// Whether this node takes part in a round of the partition that may still purge.
+    package func awaitsResult(for partition: Partition, _ replica: LocalReplica) -> Bool {
+        rounds[partition] != nil || agreedRounds[partition] != nil
+            || joinedRounds[partition].map { $0.limit > replica.horizons[partition].stable } == true
+    }
 }
 
 /// Polls all live members for their watermarks (the timestamp below which a member has no write in
@@ -270,8 +276,13 @@ extension TombstoneGC {
         _ message: HorizonProposeMessage, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        var ack = HorizonAckMessage(digest: nil)
         let partition = message.partition
+        guard !replica.moves.delaysPurge(of: partition, context) else {
+            // The coordinator has given up the earlier proposal, so its result is overdue.
+            joinedRounds[partition]?.deadline = context.now.instant
+            return
+        }
+        var ack = HorizonAckMessage(digest: nil)
         if replica.state(of: partition, context).countsForQuorum,
             context.clock.observe(message.limit, at: context.now.wall)
         {
