@@ -48,7 +48,7 @@ struct EvictionTests {
             for large in number + 1...number + 2 {
                 #expect(store.merge(Self.record(large, UInt64(large), 30_000)) == .accepted)
             }
-            if number > 3, store.record(GrepvineKey("key-\(number - 3)")) == nil { lost += 1 }
+            if number > 9, store.record(GrepvineKey("key-\(number - 9)")) == nil { lost += 1 }
         }
         #expect(store.statistics.evictions.unread > 500)
         #expect(lost == 0)
