@@ -39,7 +39,7 @@ struct DocumentScanner {
     /// be decoded first.
     private var elementPrefilter: Prefilter?
     private var screen: ValueScreen
-    /// Whether the pattern is matched against the values.
+    /// Whether the pattern is matched against the stored values.
     private let usesScreen: Bool
     private var times: RecordTimeReader?
     /// The keys of the chunks that may match, including chunks that no root names. They are not
@@ -132,11 +132,12 @@ struct DocumentScanner {
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
         pathCost = isCostly ? Self.pollInterval / 4 : 0
         elementPrefilter = matcher.elementPrefilter
-        usesScreen = !ignoresValues && !target.isListing
+        usesScreen = !ignoresValues && !target.isListing && TagView(task.query) == nil
         reportsUnrecognized = matcher.reported.contains(.unrecognized)
         sparesUnread = task.query.sparesUnread
         isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
+        locator.tagReader = TagView(task.query).map(TagViewReader.init)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         let output = task.query.output
         countsLines = requiresMatchingLine || isText && output != .keysWithoutMatch
@@ -255,6 +256,9 @@ struct DocumentScanner {
         _ candidate: Candidate, of segment: borrowing SegmentSnapshot, slices: [Range<Int>]?
     ) -> MatchedDocument? {
         let record = candidate.record
+        // The slices, and the forms in the index and the memo, are those of the stored bytes.
+        let isView = locator.tagReader != nil
+        let slices = isView ? nil : slices
         guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
         bytesUntilPoll -= pathCost
         if target == .keys { return inspectKey(of: record) }
@@ -267,7 +271,9 @@ struct DocumentScanner {
             return nil
         }
         guard let original = locator.original(of: record) else { return nil }
-        let forms = decodesValues ? candidate.forms ?? probe(original) : .plain
+        let forms: ValueForms =
+            !decodesValues
+            ? .plain : isView ? original.valueForms : candidate.forms ?? probe(original)
         let value = original.value
         if target.isListing, forms != .encoded {
             return record.holdsElements ? nil : unrecognized(record, value)

@@ -41,8 +41,9 @@ package struct DocumentTester {
             var search = CollectionSearch(reader, query, at: test.now, isExcerpt: test.isExcerpt)
             _ = search.run(&matcher, &locator, candidates: nil, into: &hits)
         } else {
+            let viewed = test.bytes.withUnsafeBytes { TagView(query)?.bytes(of: $0) }
             test.key.withUnsafeBytes { key in
-                test.bytes.withUnsafeBytes {
+                (viewed ?? test.bytes).withUnsafeBytes {
                     _ = matcher.search(value: $0, key: key, version: .zero, after: nil, into: &hits)
                 }
             }

@@ -49,9 +49,9 @@ struct MatchIterator {
         let task = scanner.task
         // Without a matching line, a chunked collection's root must be a candidate, although only
         // its chunks have the strings of a JSON path.
-        plan =
-            task.query.requiresMatchingLine || !task.hasCollections
-            ? try TrigramPlan(task.query) : nil
+        let needsRoots = !task.query.requiresMatchingLine && task.hasCollections
+        // The trigrams are those of the stored bytes.
+        plan = needsRoots || TagView(task.query) != nil ? nil : try TrigramPlan(task.query)
         scansInLogOrder = task.query.scope != nil && task.maxBytes != nil
         order = scanner.order
         for (number, segment) in task.snapshot.enumerated().reversed() {

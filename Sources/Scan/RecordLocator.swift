@@ -16,6 +16,8 @@ struct RecordLocator {
     private var isPrepared = false
     /// Shared by the copies of a forked search, which take turns on one thread.
     let decompressor = RecordDecompressor()
+    /// Nil unless the query has a `TagView`. It is shared like the decompressor.
+    var tagReader: TagViewReader?
     /// The position in `indexes` of the last record found. Its neighbours are often there too.
     private var lastIndex = 0
     /// The serial number of a corrupt segment. When set, a lookup may have failed.
@@ -54,10 +56,11 @@ struct RecordLocator {
     }
 
     /// Returns a record of the snapshot with a readable value, or else sets `corruptSegment`. The
-    /// copy of a compressed record is valid until the next use of the locator.
+    /// copy of a compressed or tagged record is valid until the next use of the locator.
     @inline(__always)
     mutating func original(of record: RecordView) -> RecordView? {
-        record.isCompressed ? decompress(record) : record
+        guard let original = record.isCompressed ? decompress(record) : record else { return nil }
+        return tagReader?.read(original) ?? original
     }
 
     @inline(never)
