@@ -20,10 +20,11 @@ let plants = client.keyspace("plants/", of: Plant.self)
 try await withThrowingTaskGroup(of: Void.self) { group in
     group.addTask { try await client.run() }
     group.addTask {
-        // A call waits for `run()`, so the tasks may start in any order.
+        try await client.waitUntilReady()
         try await plants.set("hop", Plant(name: "hop", height: 7))
         let plant = try await plants.get("hop")
         print(plant?.height ?? 0)
+        try await client.checkHealth()
     }
     // When the second task finishes or fails, cancel the first to stop the client.
     _ = try await group.next()

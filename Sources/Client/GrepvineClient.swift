@@ -35,8 +35,11 @@ public final class GrepvineClient: Sendable {
 
     var flights: FlightTable { lifecycle.flights }
 
-    /// Creates a client that is not running yet. A call waits for `run()`, and fails
-    /// with `notRunning` if its timeout passes first.
+    /// Whether the client has been started or shut down.
+    var isStarted: Bool { lifecycle.isStarted }
+
+    /// Creates a client that is not running yet. Calls wait for `run()` until a second after the
+    /// first of them, and then throw `notRunning`. ``waitUntilReady(timeout:)`` waits longer.
     public convenience init(_ configuration: GrepvineClientConfiguration) {
         self.init(configuration, memory: nil)
     }
@@ -187,7 +190,7 @@ extension GrepvineClient {
         return await awaitReply(to: call)
     }
 
-    /// Like `submit`, but waits within the timeout for another task to start the client.
+    /// Like `submit`, but waits briefly for another task to start the client.
     func submitOnceStarted(
         _ request: Request, to target: PendingCall.Target, _ timeout: Duration
     ) async throws -> PendingCall {
@@ -206,7 +209,8 @@ extension GrepvineClient {
 
     @inline(never)
     private func submitAfterStart(_ call: PendingCall) async throws {
-        while !lifecycle.isStarted, SystemClock.instant() < call.deadline { try await backOff(2) }
+        let deadline = min(call.deadline, lifecycle.startDeadline())
+        while !lifecycle.isStarted, SystemClock.instant() < deadline { try await backOff(2) }
         try submit(call)
     }
 

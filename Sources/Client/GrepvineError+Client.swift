@@ -40,6 +40,17 @@ extension GrepvineError {
         }
     }
 
+    /// Whether the application's configuration or permissions are at fault. Unlike an outage, this
+    /// lasts until somebody corrects it, so no call waits for its end or works around it.
+    var isRefusal: Bool {
+        switch code {
+        case .unauthenticated, .unauthorized, .permissionDenied, .tlsFailed, .wrongCluster,
+            .unsupportedProtocol, .badConfiguration, .notRunning:
+            true
+        default: false
+        }
+    }
+
     /// Converts the error of a client call. `CancellationError` becomes an indefinite `cancelled`,
     /// because a cancelled write may have been applied.
     package init(callError error: any Error) {

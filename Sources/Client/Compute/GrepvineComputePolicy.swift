@@ -247,17 +247,6 @@ struct CacheFailure: Error {
     let cause: GrepvineError
 }
 
-extension GrepvineError {
-    /// Whether the error is a mistake in the application or its settings, and no outage.
-    var isRefusal: Bool {
-        let refusals: [Code] = [
-            .permissionDenied, .unauthenticated, .unauthorized, .tlsFailed, .wrongCluster,
-            .notRunning, .badConfiguration,
-        ]
-        return refusals.contains(code)
-    }
-}
-
 extension GrepvineClient {
     /// The cluster's time, as of the last reply whose time was noted.
     var clusterTime: GrepvineTime { memory?.now ?? SystemClock.wall() + flights.clockOffset }

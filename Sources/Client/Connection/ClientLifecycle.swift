@@ -18,9 +18,20 @@ final class ClientLifecycle: @unchecked Sendable {
     private let lock = Lock()
     @safe private var state = State.idle
     private var hasRun = false
+    private var firstCallAt: Instant?
     private var waiters: [CheckedContinuation<GrepvineError?, Never>] = []
 
     var isStarted: Bool { lock.withLock { if case .idle = state { false } else { true } } }
+
+    /// Returns the time until which calls wait for another task to start the client. All calls
+    /// share one wait, so that a client that nobody runs does not delay each of them.
+    func startDeadline() -> Instant {
+        lock.withLock {
+            let first = firstCallAt ?? SystemClock.instant()
+            firstCallAt = first
+            return first + .seconds(1)
+        }
+    }
 
     /// Records a call to `run()`. Returns true only the first time.
     func beginRun() -> Bool { lock.withLock { !exchange(&hasRun, with: true) } }

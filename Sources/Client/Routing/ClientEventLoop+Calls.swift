@@ -57,10 +57,10 @@ extension ClientEventLoop {
         if link.queue.isEmpty && hasCapacity(link) || hasRoom(link) && call.skipsQueue {
             return send(call, on: link)
         }
-        // A node that has just rejected the credentials is not worth waiting for. Others are still
+        // A node that has just refused the client is not worth waiting for. Others are still
         // tried, because this one may not have heard of a new user or token yet.
         if link.state == .idle, now < link.retryAt, let failure = link.lastFailure,
-            failure.code == .unauthenticated
+            failure.isRefusal
         {
             call.tried.append(link.address)
             call.connectionFailures.append(failure)
@@ -200,7 +200,17 @@ extension ClientEventLoop {
         backlog.append(call)
     }
 
+    /// The refusal of a node, unless any node has accepted the client. A seed that hangs beside
+    /// such a node must not make a wrong token or cluster name look like an outage.
+    private var standingRefusal: GrepvineError? {
+        guard !links.values.contains(where: { $0.state == .ready }) else { return nil }
+        return knownLinks.compactMap(\.lastFailure).first(where: \.isRefusal)
+    }
+
     func expire(_ call: PendingCall) {
+        if topology == nil, call.sendCount == 0, let refusal = standingRefusal {
+            return finish(call, refusal)
+        }
         let timeout = call.timeout.clamped
         var version: GrepvineVersion?
         let cause: String
