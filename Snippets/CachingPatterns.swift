@@ -62,12 +62,4 @@ try await withGrepvineClient(configuration) { client in
     try await database.save(Product(name: "Lamp", price: 30), as: id)
     try await client.invalidate(tag: "prices")
     print(offers)
-
-    for try await (id, product) in products.values(matching: "Lamp") {
-        print(id, product.price)
-    }
-
-    let count = try await products.delete(matching: "Lamp")
-    print("deleted \(count) products")
-    try await client.bytes.delete(prefix: "sessions:")
 }

@@ -2,6 +2,12 @@
 
 import Grepvine
 
+struct Product: Codable {
+    var name: String
+    var brand: String
+    var price: Int
+}
+
 let configuration = GrepvineClientConfiguration(seeds: [
     GrepvineAddress(host: "127.0.0.1", port: 7946)
 ])
@@ -43,4 +49,26 @@ try await withGrepvineClient(configuration) { client in
     } while paged.cursor != nil
 
     for try await id in logs.ids(prefix: "2026-") { print(id) }
+
+    let products = client.keyspace("product:", of: Product.self, id: Int.self)
+    let brand = "Lux"
+    let cheap = try products.query("Lamp", where: ("brand", .equal, brand), ("price", .less, 50))
+    var cursor: String?
+    repeat {
+        let page = try await products.page(matching: cheap, limit: 20, after: cursor)
+        for (id, product) in page.values { print(id, product.name) }
+        cursor = page.cursor
+    } while cursor != nil
+
+    for try await (id, product) in products.values(matching: "Lamp") {
+        print(id, product.price)
+    }
+
+    let email = "ada+shop@example.org"
+    var person = GrepQuery(email)
+    person.options.ignoresCase = true
+    let result = try await client.bytes.delete(matching: person, as: .literal)
+    print("deleted \(result.deleted); \(result.unrecognizedValues) values may hide a match")
+
+    try await products.delete(prefix: "")
 }

@@ -167,7 +167,7 @@ struct ApplicationCodeTests {
         try await withSingleNode { client in
             let users = client.keyspace("users:", of: User.self, id: Int.self)
             try await users.set(1, User(name: "Ada"))
-            let error = await thrown { try await users.delete(matching: GrepQuery("")) }
+            let error = await thrown { try await users.delete(matching: "", as: .literal) }
             let user = try await users.get(1)
             #expect(error?.code == .badRequest && error?.isDefinite == true && user != nil)
         }

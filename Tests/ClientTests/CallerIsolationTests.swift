@@ -153,7 +153,8 @@ private actor Caller {
             check(message)
             break
         }
-        check(try await keys.delete(matching: query))
+        check(try await keys.page(matching: query, limit: 1))
+        check(try await keys.delete(matching: query, as: .literal))
         check(try await keys.delete(prefix: "d"))
     }
 }

@@ -178,13 +178,15 @@ struct CommandTests {
             let found = try await words.values(matching: query).collected()
             #expect(found.map(\.id) == all.filter { $0.1 == "even" }.map(\.0))
             #expect(found.allSatisfy { $0.value == "even" })
-            #expect(try await words.delete(matching: query) == 150)
+            #expect(try await words.delete(matching: query, as: .literal).deleted == 150)
             #expect(
                 try await client.strings.values(matching: query).collected().count == 1)
             query.pattern = "odd"
             query.limit = 3
             #expect(try await words.values(matching: query).collected().count == 3)
-            #expect(await thrown { try await words.delete(matching: query) }?.code == .badRequest)
+            #expect(
+                await thrown { try await words.delete(matching: query, as: .literal) }?.code
+                    == .badRequest)
             #expect(
                 await thrown { try await client.strings.delete(prefix: "") }?.code == .badRequest)
             #expect(try await words.delete(prefix: "1") == 50)

@@ -251,6 +251,11 @@ final class FakeNode: @unchecked Sendable {
         }
         guard let request = try? Request(decoding: body) else { return close(token) }
         let exchange = ReceivedRequest(connection: token, header: header, request: request)
+        // This node has no values with tags, for which a keyspace looks before it searches.
+        if case .grep(let query) = request, query.pattern.contains("$grepvine") {
+            let batch = GrepBatch(stream: 0, hits: HitList(), summary: GrepSummary())
+            return send(.hits(batch), to: exchange)
+        }
         let script = lock.withLock { self.script }
         // Record the request first, so that a test that has the reply can see it.
         requests.add(exchange)

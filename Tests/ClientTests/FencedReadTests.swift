@@ -172,7 +172,7 @@ struct FencedReadTests {
                 guard case .job = exchange.request else { return Self.script(exchange) }
                 return .reply(.failure(GrepvineError(.timedOut, "no reply", isDefinite: false)))
             }
-            _ = try? await cache.delete(matching: GrepQuery("old"))
+            _ = try? await cache.delete(matching: "old", as: .literal)
             let after = try await cache.get("price")
             #expect([before, after] == ["old", "new"])
         }

@@ -18,7 +18,10 @@ struct KeyspacePatternTests {
             let ids = (1...300).map(String.init)
             _ = try await products.set(Dictionary(uniqueKeysWithValues: ids.map { ($0, "lamp") }))
             try await products.set("draft", "lamp")
-            #expect(try await products.delete(matching: Self.keyQuery("^[^0-9]")) == 1)
+            #expect(
+                try await products.delete(
+                    matching: Self.keyQuery("^[^0-9]"), as: .regularExpression
+                ).deleted == 1)
             #expect(try await products.get(ids).count == 300)
         }
     }

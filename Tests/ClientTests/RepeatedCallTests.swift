@@ -31,7 +31,7 @@ struct RepeatedCallTests {
     func writes(isLost: Bool) async throws {
         let invalidation = try await failure(isLost: isLost) { try await $0.invalidate(tag: "t") }
         let deletion = try await failure(isLost: isLost) {
-            try await $0.bytes.delete(matching: "x")
+            try await $0.bytes.delete(matching: "x", as: .literal)
         }
         #expect([invalidation?.isDefinite, deletion?.isDefinite] == [!isLost, !isLost])
     }

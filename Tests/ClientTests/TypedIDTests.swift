@@ -54,7 +54,7 @@ struct TypedIDTests {
         }
     }
 
-    @Test("a key that no ID has is outside the keyspace, and a deletion by prefix still covers it")
+    @Test("a key that no ID has is outside the keyspace, also for a deletion by prefix")
     func foreignKeys() async throws {
         try await withSingleNode { client in
             let values = ["n:7": "1", "n:007": "2", "n:+7": "3", "n:count": "4"]
@@ -62,7 +62,9 @@ struct TypedIDTests {
             let numbers = client.keyspace("n:", of: Int.self, id: Int.self)
             #expect(try await numbers.ids().collected() == [7])
             #expect(try await numbers.values(matching: "[0-9]").collected().map(\.value) == [1])
-            #expect(try await numbers.delete(prefix: "") == 4)
+            #expect(try await numbers.delete(prefix: "") == 1)
+            let left = try await client.strings.ids().collected()
+            #expect(left == ["n:+7", "n:007", "n:count"])
         }
     }
 

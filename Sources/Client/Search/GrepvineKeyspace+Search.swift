@@ -1,7 +1,6 @@
 public import GrepvineDistCore
-import GrepvineTransport
 
-/// Searching, listing and deleting whatever matches.
+/// Searching and listing.
 extension GrepvineKeyspace {
     /// Searches the values of the keyspace in the whole cluster, and streams the hits in the query's
     /// order.
@@ -18,6 +17,8 @@ extension GrepvineKeyspace {
     ///         }
     ///     }
     ///
+    /// Invalidated values are left out, and a value with tags is searched without them.
+    ///
     /// The search has the consistency level of the keyspace's reads. The keyspace's timeout
     /// limits the whole search; without one, the search goes on while it makes progress. With a
     /// session, it uses only replicas that have the newest 10,000 versions that the session has
@@ -27,14 +28,18 @@ extension GrepvineKeyspace {
     ///   target `keys` apply to IDs. Hits have complete keys; see ``id(of:)``.
     /// - Returns: A stream of hits followed by one summary. Iterating it throws errors such as
     ///   `badPattern`, `badCursor`, `unreachable` or `disconnected`.
-    public func grep(_ query: GrepQuery) -> GrepStream { operations.grep(confined(query)) }
+    public func grep(_ query: GrepQuery) -> GrepStream {
+        var stream = operations.grep(confined(query))
+        stream.keyspace = GrepStream.Keyspace(operations: operations, hasTags: !rules.tags.isEmpty)
+        return stream
+    }
 
     /// Lists the IDs in the order of their bytes.
     ///
     /// The IDs are fetched in pages as iteration needs them, so the listing is not a snapshot. It
     /// has each ID at most once, and only those that the client's user may read. Unless the level is
     /// `one`, it reflects all writes that a quorum had acknowledged before it began. A key for which
-    /// ``id(of:)`` returns nil is not listed.
+    /// ``id(of:)`` returns nil is not listed, and neither is an invalidated value.
     ///
     ///     for try await id in users.ids() { print(id) }
     ///
@@ -44,7 +49,7 @@ extension GrepvineKeyspace {
     public func ids(prefix: some GrepvineBytesConvertible = "")
         -> some AsyncSequence<ID, any Error> & Sendable
     {
-        KeyStream(self, listing(prefix))
+        IDStream(self, listing(prefix))
     }
 
     /// Returns the values that match a query, as ``grep(_:)`` finds them, with their IDs.
@@ -54,79 +59,33 @@ extension GrepvineKeyspace {
     ///
     /// - Parameter query: The search. Its `limit` is the largest number of values.
     /// - Returns: The values in the query's order. Iteration throws the error of a search or a
-    ///   read, also if a partition cannot be searched.
+    ///   read, also if a partition cannot be searched. If values cannot be searched or decoded, it
+    ///   throws `badValue` or `wrongType` after all the others.
     public func values(matching query: GrepQuery)
         -> some AsyncSequence<(id: ID, value: Value), any Error> & Sendable
     {
         ValueStream(self, confined(query))
     }
 
-    /// Deletes all documents that match a query, like `grepvine grep --delete`. A collection that
-    /// holds many documents, such as a list, loses only the elements that match.
-    ///
-    /// The nodes do the work as a job, and the call waits for it whatever the timeout. Cancellation
-    /// cancels the job. A document that is being written is deleted too. See <doc:Grep>.
-    ///
-    /// Like ``grep(_:)``, it covers every key with the keyspace's prefix, even one that is no `ID`.
-    ///
-    /// - Parameter query: The search, without limits, a cursor or an empty alternative. An empty
-    ///   pattern needs another condition in the query, such as a key prefix or a JSON path.
-    /// - Returns: The number of deleted documents.
-    /// - Throws: `badRequest` for an unsuitable query. If an error's `isDefinite` is false, some
-    ///   documents may have been deleted and others may remain. `permissionDenied` and `conflict`
-    ///   then name keys that keep a match, and `badValue` means that some values were unreadable.
-    @discardableResult
-    public func delete(matching query: GrepQuery) async throws -> Int {
-        // The nodes would take the keyspace's prefix for a condition.
-        guard
-            !query.pattern.isEmpty || !query.keyPrefix.isEmpty || query.filter != GrepFilter()
-                || query.target.isListing
-        else {
-            throw GrepvineError.notApplied(
-                .badRequest,
-                "the pattern is empty, and there is no other condition; nothing was sent")
-        }
-        defer { operations.session?.forgetAll() }
-        return try await client.delete(matching: confined(query))
+    /// Whether the key of a hit is that of one of the keyspace's values.
+    func isID(_ key: GrepvineKey) -> Bool { HiddenName(hitKey: key) == nil && id(of: key) != nil }
+
+    /// Whether the hits of a query have to be checked.
+    func mayHaveTags(in query: GrepQuery, _ operations: KeyOperations) async throws -> Bool {
+        rules.tags.isEmpty ? try await operations.mayFindTags(query) : true
     }
 
-    /// Deletes all keys whose IDs begin with a prefix. Keys that are created meanwhile may stay.
-    ///
-    /// It covers every key with these bytes, even one that is no `ID`, such as `users:7:avatar`.
-    ///
-    /// - Parameter prefix: The first bytes of the IDs. It and the keyspace's prefix must not both
-    ///   be empty.
-    /// - Returns: The number of deleted keys.
-    /// - Throws: The error of a listing or a delete, after which some keys may have been deleted.
-    @discardableResult
-    public func delete(prefix: some GrepvineBytesConvertible) async throws -> Int {
-        var query = listing(prefix)
-        guard !query.keyPrefix.isEmpty else {
-            throw GrepvineError.notApplied(.badRequest, "the prefix is empty; nothing was sent")
-        }
-        query.maxReplyBytes = 16 << 20
-        // A listing at level ONE could miss keys.
-        let lister = with(consistency: .quorum).operations
-        var pager = KeyPager(query)
-        return try await client.observe(.deleteMatching) {
-            var count = 0
-            do {
-                while !pager.isFinished {
-                    let keys = try await pager.next(lister)
-                    var result = GrepvineBatchResult<GrepvineKey>()
-                    for (key, outcome) in try await operations.delete(keys, reportsExistence: true)
-                    {
-                        result.record(outcome, for: key)
-                    }
-                    count += result.receipts.values.count(where: \.existed)
-                    try result.throwIfFailed()
-                    try pager.gaps.throwIfIncomplete()
-                }
-            } catch let error as GrepvineError where count > 0 {
-                throw error.with(.partial)
-            }
-            return count
-        }
+    /// Returns the ID of a match, and its value or the reason why that cannot be decoded; nil if
+    /// the value has gone.
+    func value(of match: SearchMatch, _ operations: KeyOperations) async throws
+        -> (id: ID, value: Result<Value, GrepvineError>)?
+    {
+        let key = match.hit.key
+        guard let id = id(of: key),
+            let entry = try await operations.reassembled(
+                match.entry, of: key, operations.consistency)
+        else { return nil }
+        return (id, Result { () throws(GrepvineError) in try codec.value(of: entry, at: key) })
     }
 
     func confined(_ query: GrepQuery) -> GrepQuery {
@@ -136,7 +95,7 @@ extension GrepvineKeyspace {
         return query
     }
 
-    private func listing(_ prefix: some GrepvineBytesConvertible) -> GrepQuery {
+    func listing(_ prefix: some GrepvineBytesConvertible) -> GrepQuery {
         var query = GrepQuery.listingKeys(withPrefix: self.prefix + prefix.grepvineBytes)
         query.consistency = .quorum
         return query
@@ -154,80 +113,5 @@ extension KeyOperations {
         var stream = client.grep(query, timeout: timeout)
         stream.session = session
         return stream
-    }
-}
-
-extension GrepvineClient {
-    /// Creates the job of a deletion, and waits for it.
-    fileprivate func delete(matching query: GrepQuery) async throws -> Int {
-        // With an ID of its own, the client can repeat the request after a lost reply.
-        let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
-        return try await observe(.deleteMatching) {
-            defer { keepCallerIsolation() }
-            let job: Job
-            do {
-                let created = try await self.job(.create(.grep(GrepJob(query, .delete)), id: id))
-                job = try await waitUntilFinished(created.job)
-            } catch  where Task.isCancelled {
-                _ = try? await Task { try await jobs(.cancel(id)) }.value
-                throw CancellationError()
-            } catch let failure as GrepvineError where !failure.isDefinite {
-                throw failure.with(.partial)
-            }
-            let untested = job.counts.untested
-            let unrecognized = job.counts.unrecognized
-            if untested + unrecognized > 0 {
-                instruments?.log(
-                    .warning, "deletion-skipped-values",
-                    ["untested": "\(untested)", "unrecognized": "\(unrecognized)"])
-            }
-            if let failure = job.shortfall { throw failure }
-            return job.counts.applied
-        }
-    }
-
-    /// Polls a job. Its errors are never definite, because the job goes on.
-    private func waitUntilFinished(_ job: Job) async throws -> Job {
-        defer { keepCallerIsolation() }
-        var job = job
-        var repliedAt = SystemClock.instant()
-        while !job.isFinished {
-            try await Task.sleep(for: .milliseconds(100))
-            do throws(GrepvineError) {
-                job = try await self.job(.show(job.id)).job
-                repliedAt = SystemClock.instant()
-            } catch {
-                let silence = SystemClock.instant() - repliedAt
-                guard error.isRetryable, silence < configuration.grepTimeout else {
-                    throw error.indefinite
-                }
-            }
-        }
-        return job
-    }
-}
-
-extension Job {
-    /// Why a finished deletion may have left keys that match; nil if it has not.
-    fileprivate var shortfall: GrepvineError? {
-        let (code, cause): (GrepvineError.Code, String)
-        if state != .completed {
-            let detail = errors.last.map { ": \($0.message)" } ?? ""
-            code = .unavailable
-            cause = "job \(id) has ended as \(state.rawValue)\(detail)"
-        } else if counts.rejected > 0 {
-            let left = errors.filter(\.namesKey)
-            let isDenied = left.contains { $0.code == GrepvineError.Code.permissionDenied.rawValue }
-            code = isDenied ? .permissionDenied : .conflict
-            cause =
-                (["\(counts.rejected.counted("key")) could not be deleted"] + left.map(\.message))
-                .joined(separator: "; ")
-        } else if counts.unreadable > 0 {
-            code = .badValue
-            cause = "\(counts.unreadable.counted("value")) could not be searched"
-        } else {
-            return nil
-        }
-        return GrepvineError(code, cause: cause, outcome: .partial)
     }
 }

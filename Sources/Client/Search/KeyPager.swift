@@ -21,19 +21,27 @@ package struct KeyPager: Sendable {
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
     /// meanwhile.
     package mutating func next(_ operations: KeyOperations) async throws -> [GrepvineKey] {
+        try await next(operations, \.key)
+    }
+
+    /// Fetches the next page, and returns what `element` takes from each hit.
+    mutating func next<Element>(_ operations: KeyOperations, _ element: (GrepHit) -> Element)
+        async throws -> [Element]
+    {
         defer { keepCallerIsolation() }
-        var keys: [GrepvineKey] = []
+        var elements: [Element] = []
         isFinished = true
         for try await event in operations.grep(query) {
             switch event {
-            case .hit(let hit): keys.append(hit.key)
+            case .hit(let hit): elements.append(element(hit))
             case .summary(let summary):
                 gaps.missing = Set(gaps.missing + summary.missing).sorted()
                 gaps.reasons.formUnion(summary.reasons)
+                gaps.unreadableValues += summary.unreadableValues
                 query.cursor = summary.cursor
                 isFinished = !summary.limitReached || summary.cursor == nil
             }
         }
-        return keys
+        return elements
     }
 }

@@ -36,8 +36,9 @@ struct Catalog {
                 $0.hooks = server.configuration.hooks
             }
             let routes = Routes(
-                client: client,
-                database: try Database(settings.database), server: server, metrics: metrics)
+                products: Products(client, try Database(settings.database), metrics),
+                sessions: Sessions(client), client: client, metrics: metrics)
+            try await client.waitUntilReady()
             let http = try HTTPServer(port: settings.httpPort)
             let signals = [SIGTERM, SIGINT].map { number in
                 signal(number, SIG_IGN)

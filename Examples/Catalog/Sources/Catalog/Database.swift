@@ -2,6 +2,7 @@ import Foundation
 
 struct Product: Codable {
     var name: String
+    var brand: String
     var price: Int
 }
 

@@ -7,6 +7,8 @@ struct HTTPServer: Sendable {
         let method: String
         /// The decoded components of the path.
         let path: [String]
+        /// The decoded parameters after the question mark.
+        let parameters: [String: String]
         let body: Data
     }
 
@@ -81,12 +83,16 @@ struct HTTPServer: Sendable {
             let length = head.firstMatch(of: /(?i)content-length: *(\d+)/).flatMap { Int($0.1) }
             guard received.count - end.upperBound >= length ?? 0 else { continue }
             let words = head.split(separator: " ", maxSplits: 2)
-            guard words.count == 3 else { return nil }
+            guard words.count == 3, let url = URLComponents(string: String(words[1])) else {
+                return nil
+            }
+            let parameters = (url.queryItems ?? []).map { ($0.name, $0.value ?? "") }
             return Request(
                 method: String(words[0]),
-                path: words[1].split(separator: "/").map {
+                path: url.percentEncodedPath.split(separator: "/").map {
                     $0.removingPercentEncoding ?? String($0)
                 },
+                parameters: Dictionary(parameters) { _, last in last },
                 body: received[end.upperBound...])
         }
         return nil
