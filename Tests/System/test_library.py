@@ -168,6 +168,46 @@ def metric(ports, name):
     return sum(float(value) for value in re.findall(rf"^{name}\S* (\S+)$", texts, re.M))
 
 
+def search(port: int, text: str, max_price: int = 1000) -> list[list[int]]:
+    """Returns the IDs on each page of a search."""
+    pages, after = [], ""
+    while True:
+        page = json.loads(request(port, f"/search/{text}?max={max_price}{after}")[1])
+        pages.append(page["ids"])
+        if "next" not in page:
+            return pages
+        after = f"&after={page['next']}"
+
+
+def check_paged_search(ports: list[int]) -> None:
+    ids = range(90, 120)
+    for n in ids:
+        brand = "Elm" if n % 2 else "Ash"
+        request(ports[0], f"/products/{n}", {"name": "Stool (low)", "brand": brand, "price": n})
+    request(ports[1], "/page/" + ",".join(map(str, ids)))
+    assert search(ports[2], "(LOW", 114) == [[*ids[:10]], [*ids[10:20]], [*ids[20:25]]]
+    assert search(ports[2], "catalog") == [[]], "a search finds no tag"
+    request(ports[0], "/reload/Elm", method="POST")
+    assert search(ports[2], "stool") == [[*ids[:20:2]], [*ids[20::2]]]
+
+
+def check_sessions(ports: list[int]) -> None:
+    def log_in(email: str) -> str:
+        return request(ports[0], f"/login/{email}", method="POST")[1].strip()
+
+    def statuses(*tokens: str) -> list[int]:
+        return [request(ports[1], f"/sessions/{token}")[0] for token in tokens]
+
+    ada = "ada+shop@example.org"
+    phone, laptop, other = log_in(ada), log_in(ada), log_in(f"n{ada}")
+    assert statuses(phone, laptop, other) == [200, 200, 200]
+    request(ports[2], f"/logout/{ada}", method="POST")
+    again = log_in(ada)
+    assert statuses(phone, laptop, again, other) == [404, 404, 200, 200]
+    assert request(ports[2], f"/customers/{ada}", method="DELETE") == (200, "3\n")
+    assert statuses(again, other) == [404, 200]
+
+
 def test_example_service_caches_searches_and_scales(programs, spawn):
     ports = [free_port() for _ in range(8)]
     nodes, http = ports[:4], ports[4:]
@@ -190,27 +230,27 @@ def test_example_service_caches_searches_and_scales(programs, spawn):
     statuses = [request(port, "/products/7")[0] for port in first]
     reads = metric(first, "catalog_database_reads_total")
     assert statuses == [404] * 3 and reads == 1, 'the example caches "not found"'
-    request(first[0], "/products/7", {"name": "Desk lamp", "price": 40})
+    request(first[0], "/products/7", {"name": "Desk lamp", "brand": "Lux", "price": 40})
     with ThreadPoolExecutor(30) as pool:
         replies = list(pool.map(lambda port: request(port, "/products/7"), first * 10))
     reads = metric(first, "catalog_database_reads_total")
     assert all("Desk lamp" in text for _, text in replies) and reads == 2, (
         "30 requests for a new product query the database once")
-    wait_until("grep finds the cached product",
-               lambda: request(first[1], "/search/%5BDd%5Desk")[1].startswith("products:7 "))
+    wait_until("a search finds the cached product", lambda: search(first[1], "desk") == [[7]])
     wait_until("the near cache has a hit", lambda: request(first[2], "/products/7")
                and metric(first[2:], "grepvine_client_near_cache_hits_total") > 0)
-    request(first[0], "/products/7", {"name": "Floor lamp", "price": 90})
+    request(first[0], "/products/7", {"name": "Floor lamp", "brand": "Lux", "price": 90})
     wait_until("a near cache drops the old product",
                lambda: "Floor lamp" in request(first[2], "/products/7")[1], 10)
 
-    request(first[0], "/products/8", {"name": "Chair", "price": 20})
+    request(first[0], "/products/8", {"name": "Chair", "brand": "Oak", "price": 20})
     request(first[0], "/reload", method="POST")
     before = metric(first, "catalog_database_reads_total")
     pages = [request(port, "/page/7,8")[1] for port in (first[0], first[0])]
     assert all("Floor lamp" in page and "Chair" in page for page in pages)
     assert metric(first, "catalog_database_reads_total") == before + 1, "a page is one query"
-    assert request(first[1], "/search/Chair", method="DELETE") == (200, "1\n")
+    check_paged_search(first)
+    check_sessions(first)
 
     fourth = start_instance(3)
     instances.append(fourth)
