@@ -1,5 +1,6 @@
 import Grepvine
 import GrepvineTesting
+import TestSupport
 import Testing
 
 @Suite("Readiness, health and refusals", .timeLimit(.minutes(5)))

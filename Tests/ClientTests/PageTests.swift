@@ -126,8 +126,9 @@ struct PageTests {
                 await thrown { try items.query(where: ("a", .equal, [1])) }?.code == .badRequest)
             #expect(
                 await thrown { try items.query(where: ("a", .less, true)) }?.code == .badRequest)
-            #expect(try await items.page(limit: .max).values.isEmpty)
-            #expect(try await client.strings.page(limit: .max).values.isEmpty)
+            try await items.set(7, Item())
+            #expect(try await items.pagedIDs(limit: .max) == [[7]])
+            #expect(try await client.strings.pagedIDs(limit: .max) == [["item:7"]])
         }
     }
 

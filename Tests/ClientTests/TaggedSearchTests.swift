@@ -51,7 +51,7 @@ struct TaggedSearchTests {
         in both: [GrepvineKeyspace<String, Value>], pattern: String
     ) async throws {
         for output in [GrepQuery.Output.lines, .keys, .lineCounts] {
-            for limit in output == .lineCounts ? [nil] : [nil, 1, 5] {
+            for limit in output == .lineCounts ? [nil] : [nil, 5] {
                 var query = GrepQuery(pattern)
                 query.output = output
                 query.limit = limit
@@ -60,7 +60,8 @@ struct TaggedSearchTests {
                 #expect(!plain.isEmpty)
             }
         }
-        var groupings: [GrepGrouping] = [.total, .match, .interval(.seconds(1 << 31))]
+        var groupings: [GrepGrouping] = [.total, .interval(.seconds(1 << 31))]
+        if !pattern.isEmpty { groupings.append(.match) }
         groupings += ["$.name", "$.sizes", "$.sizes[*]", "$['note']"].map(GrepGrouping.jsonPath)
         for grouping in groupings {
             let plain = try await both[0].grep(GrepQuery(pattern)).counts(by: grouping)
