@@ -59,10 +59,15 @@ def state(pid):
     return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
+def descendants(pid):
+    """Returns each child, followed by its own descendants."""
+    tasks = pathlib.Path(f"/proc/{pid}/task")
+    children = "".join(path.read_text() for path in tasks.glob("*/children")).split()
+    return [each for child in map(int, children) for each in (child, *descendants(child))]
+
+
 def supervisor(holder):
-    tasks = pathlib.Path(f"/proc/{holder.process.pid}/task")
-    [child] = "".join(path.read_text() for path in tasks.glob("*/children")).split()
-    return int(child)
+    return descendants(holder.process.pid)[0]
 
 
 def leases(node):
@@ -118,6 +123,28 @@ def test_no_process_outlives_the_lease(node, name, spawn, victim):
     expect_lone_successor(node, name)
     holder.process.send_signal(signal.SIGCONT)
     assert holder.wait() == {"supervisor": 2, "stopped holder": 1}.get(victim, -signal.SIGKILL)
+
+
+def test_no_process_outlives_both_lock_and_its_supervisor(node, name, spawn):
+    holder = spawn("holder", *lock(node, name, STUBBORN, "--lease", "3s"))
+    steps, second = pids(3), supervisor(holder)
+
+    def has_seen_steps():
+        """The supervisor has two descriptors of its own, and two for each process."""
+        return len(os.listdir(f"/proc/{second}/fd")) >= 2 + 2 * len(descendants(second))
+
+    def has_ended(pid):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            return state(pid) == "Z"
+        return True
+
+    wait_until("the supervisor has seen all steps", has_seen_steps)
+    # Neither gets the time to act on the other's end.
+    for number in signal.SIGSTOP, signal.SIGKILL:
+        for pid in holder.process.pid, second:
+            os.kill(pid, number)
+    assert run(*lock(node, name, "true")) == (0, "")
+    assert all(map(has_ended, steps))
 
 
 def test_a_job_that_exits_with_0_when_its_lease_is_lost_has_failed(node, name, spawn):

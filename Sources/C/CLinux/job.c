@@ -15,10 +15,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <termios.h>
+#include <time.h>
 #include <unistd.h>
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -30,6 +32,8 @@ static const int64_t max_wait = 250 * millisecond;
 static const int64_t kill_interval = 10 * millisecond;
 /// How long processes may outlive the command before the supervisor reports them.
 static const int64_t linger_time = 1000 * millisecond;
+/// The search for new processes takes at most this fraction of the time: one in a hundred.
+static const int64_t search_period_ratio = 100;
 
 /// A message to the supervisor: a signal for the job, or else new deadlines.
 struct order {
@@ -77,9 +81,11 @@ struct selection {
     uint64_t since;
 };
 
-/// Sends a signal to descendants of this process, parents first, so that a script does not begin
-/// its next step. Returns their number, including those that have ended and were not waited for.
-static size_t signal_descendants(int signal, struct selection selection) {
+/// Lists the descendants of this process under the children that started at the clock tick `since`
+/// or later, parents first. Returns their number, including those that have ended and were not
+/// waited for. The caller frees the list.
+static size_t list_descendants(uint64_t since, struct process **list) {
+    *list = NULL;
     DIR *directory = opendir("/proc");
     if (!directory) return 0;
     struct process *all = NULL;
@@ -105,17 +111,83 @@ static size_t signal_descendants(int signal, struct selection selection) {
         pid_t parent = visited == 0 ? getpid() : all[visited - 1].pid;
         for (size_t index = found; index < count; index++) {
             struct process process = all[index];
-            if (process.parent != parent || process.start < selection.since) continue;
+            if (process.parent != parent || process.start < since) continue;
             all[index] = all[found];
             all[found++] = process;
-            if (selection.except_group && process.group == selection.except_group) continue;
-            if (selection.ignoring && !(process.ignored_signals >> (selection.ignoring - 1) & 1))
-                continue;
-            kill(process.pid, signal);
         }
     }
-    free(all);
+    *list = all;
     return found;
+}
+
+/// Sends a signal to descendants, parents first, so that a script does not begin its next step.
+/// Returns the number that `list_descendants` has found.
+static size_t signal_descendants(int signal, struct selection selection) {
+    struct process *list;
+    size_t count = list_descendants(selection.since, &list);
+    for (size_t index = 0; index < count; index++) {
+        struct process process = list[index];
+        if (selection.except_group && process.group == selection.except_group) continue;
+        if (selection.ignoring && !(process.ignored_signals >> (selection.ignoring - 1) & 1))
+            continue;
+        kill(process.pid, signal);
+    }
+    free(list);
+    return count;
+}
+
+// Kill switches
+
+/// A pair of sockets that makes the kernel kill a process when this one ends, however it ends.
+/// Closing either socket is an event on the other, whose owner gets the signal of F_SETSIG.
+struct kill_switch {
+    pid_t pid;
+    uint64_t start;
+    int ends[2];
+};
+
+static struct kill_switch switches[1024];
+static size_t switch_count;
+
+static bool has_switch(struct process process) {
+    for (size_t index = 0; index < switch_count; index++)
+        if (switches[index].pid == process.pid && switches[index].start == process.start)
+            return true;
+    return false;
+}
+
+/// Gives a process a switch, unless that would use a descriptor that reading /proc may need.
+static void add_switch(struct process process, rlim_t max_files) {
+    enum { spare_files = 8 };
+    struct kill_switch added = {.pid = process.pid, .start = process.start};
+    if (switch_count == COUNT(switches) || 2 * switch_count + spare_files > max_files ||
+        socketpair(AF_UNIX, SOCK_STREAM, 0, added.ends) < 0)
+        return;
+    for (size_t end = 0; end < COUNT(added.ends); end++)
+        if (fcntl(added.ends[end], F_SETSIG, SIGKILL) == 0 &&
+            fcntl(added.ends[end], F_SETOWN, process.pid) == 0)
+            fcntl(added.ends[end], F_SETFL, O_ASYNC);
+    switches[switch_count++] = added;
+}
+
+/// Closes the switches of the processes that are gone, and gives one to each new descendant.
+static void update_switches(void) {
+    // A listing can miss a process whose parent is ending, so it must not decide what is closed.
+    for (size_t index = switch_count; index-- > 0;) {
+        if (kill(switches[index].pid, 0) == 0 || errno != ESRCH) continue;
+        close(switches[index].ends[0]);
+        close(switches[index].ends[1]);
+        switches[index] = switches[--switch_count];
+    }
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) < 0) return;
+    files.rlim_cur = files.rlim_max;
+    if (setrlimit(RLIMIT_NOFILE, &files) < 0) getrlimit(RLIMIT_NOFILE, &files);
+    struct process *list;
+    size_t count = list_descendants(0, &list);
+    for (size_t index = 0; index < count; index++)
+        if (!has_switch(list[index])) add_switch(list[index], files.rlim_cur);
+    free(list);
 }
 
 // Signals to `grepvine lock`
@@ -218,6 +290,8 @@ struct supervisor {
     /// The last signal that was forwarded, until the processes that ignore it have had SIGTERM.
     int signal;
     int64_t report_at;
+    /// When the descendants are next listed for their kill switches.
+    int64_t search_at;
 };
 
 /// Waits for the processes that have ended. Returns whether any is left.
@@ -270,6 +344,21 @@ static int64_t enforce(struct supervisor *self, int64_t now) {
     return self->is_stopping ? self->kill_at : self->stop_at;
 }
 
+static int64_t processor_time(void) {
+    struct timespec time = {0};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    return time.tv_sec * 1000 * millisecond + time.tv_nsec;
+}
+
+/// Updates the kill switches if that is due.
+static void search(struct supervisor *self) {
+    int64_t start = grepvine_monotonic_time();
+    if (start < self->search_at || self->is_stopping) return;
+    int64_t work = processor_time();
+    update_switches();
+    self->search_at = start + search_period_ratio * (processor_time() - work);
+}
+
 /// Runs the command, and exits once all its descendants have ended. All signals are blocked.
 static _Noreturn void supervise(int socket, char *const *argv, int64_t stop_at, int64_t kill_at) {
     struct supervisor self = {
@@ -292,6 +381,7 @@ static _Noreturn void supervise(int socket, char *const *argv, int64_t stop_at, 
     detach(socket, children);
     struct pollfd inputs[] = {{.fd = socket, .events = POLLIN}, {.fd = children, .events = POLLIN}};
     while (reap(&self)) {
+        search(&self);
         int64_t now = grepvine_monotonic_time();
         int64_t wait = enforce(&self, now) - now;
         poll(inputs, COUNT(inputs), (int)((wait < max_wait ? wait : max_wait) / millisecond) + 1);
