@@ -174,3 +174,25 @@ def test_an_eviction_floor_does_not_free_a_lock(new_cluster, spawn):
     wait_until("the node is ready", third.is_ready)
     assert run(*second.cli("lock", "report", "--wait", "3s"), "--", "true")[0] == 1
     assert "held" in second.require("leases")
+
+
+def test_an_eviction_floor_hides_no_job_and_no_idempotency_key(new_cluster):
+    cluster = new_cluster(*CACHE, "--enable-chaos", persistent=True)
+    first, second, third = cluster.start(3)
+    write(first, KEYS)
+    third.require("chaos", "set", "--drop", "100%")
+    ingest = "POST", "/v1/ingest?prefix=events/", "{}", {"Idempotency-Key": "once"}
+    assert first.request(*ingest)[0] == 200
+    first.require("set", "person", "ada@example.org")
+    job = first.require("grep", "ada@example", "--delete", "--yes", "--no-wait").strip()
+    first.require("jobs", "wait", job)
+    # The restart raises the floors to this write, and loses the hints.
+    third.require("set", "later", "value", "--consistency", "one")
+    for node in first, second, third:
+        node.stop(signal.SIGKILL)
+    for node in second, third:
+        cluster.launch(node)
+    for node in second, third:
+        wait_until("the node is ready", node.is_ready)
+    assert "completed" in second.require("jobs", "show", job)
+    assert b'"idempotent":true' in second.request(*ingest)[2]

@@ -6,7 +6,7 @@ import GrepvineDistCore
 /// The tombstones that evictions will leave are not deducted in advance, because they are purged
 /// within seconds. Until then a transaction uses the reserve, and a move is retried.
 struct EvictionCandidates {
-    /// The bytes of all values that are not pinned, and of the tombstones of expired values.
+    /// The bytes of all values that are not pinned, and of their tombstones once they expire.
     private(set) var bytes = 0
     /// The bytes of the keys that have an expiry, including their chunks.
     private(set) var expiringBytes = 0
@@ -22,6 +22,7 @@ struct EvictionCandidates {
         size: Int
     ) {
         guard isTombstone ? expires : !type.isPinned else { return }
+        if isTombstone, InternalKey.contains(key), InternalKey.isSystemRecord(Array(key)) { return }
         bytes += size
         guard !isTombstone else { return }
         if type.isChunk {

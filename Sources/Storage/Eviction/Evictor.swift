@@ -272,8 +272,10 @@ final class Evictor {
             return record.isExpiring && !record.contentType.isPinned && !record.contentType.isChunk
                 && !record.isExpired(at: time + .milliseconds(1))
         }
-        // No floor covers a lock, so even its expired record must stay to hide older versions.
-        if InternalKey.contains(record.key), InternalKey.isLock(Array(record.key)) { return false }
+        // No floor covers a system record, so even an expired one must stay to hide older versions.
+        if InternalKey.contains(record.key), InternalKey.isSystemRecord(Array(record.key)) {
+            return false
+        }
         return record.isExpired(at: store.now)
             || !record.isTombstone && !record.contentType.isPinned
     }

@@ -143,8 +143,8 @@ extension RecordStore {
         of key: UnsafeRawBufferPointer, _ partition: Partition
     ) -> HybridTimestamp? {
         guard !evictor.history.isEmpty else { return nil }
-        // A floor would hide a held lock that this replica has missed.
-        if InternalKey.contains(key), InternalKey.isLock(Array(key)) { return nil }
+        // A floor would hide a held lock or a job that this replica has missed.
+        if InternalKey.contains(key), InternalKey.isSystemRecord(Array(key)) { return nil }
         let limit = evictor.history.limit(of: EvictionHistory.keyID(of: key), partition)
         return limit.rawValue > 0 ? limit : nil
     }
@@ -193,7 +193,9 @@ extension RecordStore {
         let history = evictor.history
         _ = removeAll(in: partition) { record in
             guard !record.isDeleted else { return false }
-            if record.contentType == .system, InternalKey.isLock(Array(record.key)) { return false }
+            if InternalKey.contains(record.key), InternalKey.isSystemRecord(Array(record.key)) {
+                return false
+            }
             let name = EvictionHistory.keyID(of: record.key)
             return record.clock <= history.exactTimestamp(name, partition)
                 || record.clock <= floor && !names.contains(name)
