@@ -170,8 +170,16 @@ private struct IdempotencyRecord {
         var writer = ByteWriter()
         writer.write(uint8Prefixed: fingerprint)
         writer.write(uint8Prefixed: stem)
-        if let result { writer.write(raw: Response.ingested(result).encoded()) }
+        if let result { writer.write(raw: Response.ingested(Self.redacted(result)).encoded()) }
         return writer.bytes
+    }
+
+    /// A reason may quote a key or a part of a document, and no erasure searches this record.
+    private static func redacted(_ result: IngestResult) -> IngestResult {
+        let errors = result.errors.map {
+            IngestError(line: $0.line, code: $0.code, reason: "only the first reply has the reason")
+        }
+        return IngestResult(stored: result.stored, rejected: result.rejected, errors: errors)
     }
 }
 

@@ -25,6 +25,17 @@ struct HTTPIdempotencyTests {
         #expect(fixture.stored("1")?.text == #"{"id":1,"new":1}"#)
     }
 
+    @Test("the record does not keep the reasons of errors, which may quote personal data")
+    func reasons() {
+        let fixture = IngestFixture(TestNode())
+        let target = "format=csv&numeric=age"
+        let body = "id,age\n1,30\n2,ada@example.org\n"
+        #expect(fixture.post(target, body, key).has(200, "ada@example.org"))
+        let repeated = fixture.post(target, body, key)
+        #expect(repeated.has(200, #""line":3"#, "invalid-number", #""idempotent":true"#))
+        #expect(!repeated.has(200, "ada@example.org"))
+    }
+
     @Test(
         "a known key with another body or other parameters gets 409",
         arguments: [("", "{} "), ("prefix=a", "{}"), ("ttl=1h", "{}"), ("key=id", "{}")])
