@@ -18,6 +18,7 @@ struct CollectionSearch {
     private(set) var reader: CollectionReader
     private var query: GrepQuery
     private let time: GrepvineTime
+    private let findsGroups: Bool
     /// Whether the filter tests the collection as a whole.
     private var isOneDocument: Bool
     /// The selected elements, if the query is that of a change by content.
@@ -58,6 +59,7 @@ struct CollectionSearch {
         self.reader = reader
         self.query = query
         self.time = time
+        findsGroups = query.findsConsumerGroups
         self.position = position?.key == reader.key ? position : nil
     }
 
@@ -166,7 +168,7 @@ struct CollectionSearch {
         guard !matcher.pollStop(), let text = reader.text(index, &locator) else { return nil }
         forms =
             query.decodesValues ? text.withUnsafeBytes(ValueForms.init(ofStoredElements:)) : .plain
-        let decoded = DecodedElements(text, of: reader.type, at: time)
+        let decoded = DecodedElements(text, of: reader.type, at: time, includesGroups: findsGroups)
         lastDecoded = (index, decoded)
         return decoded
     }
@@ -499,6 +501,15 @@ extension DecodedElements {
 
     fileprivate func lines(of element: Element) -> [UInt8] {
         Array(text[element.range.lowerBound..<end(of: element)])
+    }
+}
+
+extension GrepQuery {
+    /// Whether the names of a stream's consumer groups and consumers are searched. They may be
+    /// personal data, but are no documents, so only a pattern that names them finds them.
+    fileprivate var findsConsumerGroups: Bool {
+        if case .jsonPath = grouping { return false }
+        return !pattern.isEmpty && requiresMatchingLine && filter.jsonPath == nil && fields.isEmpty
     }
 }
 

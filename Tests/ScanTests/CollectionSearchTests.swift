@@ -273,9 +273,26 @@ struct CollectionSearchTests {
                     ["HEXPIRE", "h", "900", "FIELDS", "1", "f1"],
                     ["XGROUP", "CREATE", "s", "readers", "0"],
                 ])
-        #expect(try Self.lines(GrepQuery("number 0 |readers"), fixture) == [])
+        #expect(try Self.lines(GrepQuery("number 0 |group|gone"), fixture) == [])
         #expect(try Self.lines(GrepQuery("number 1 .*collection$"), fixture).count == 2)
         #expect(try Self.lines(GrepQuery(""), fixture).count == 2 * (count - 1))
+    }
+
+    @Test("only a pattern finds the names of consumer groups and consumers", arguments: [3, 100])
+    func consumerGroups(_ count: Int) throws {
+        let fixture = Self.fixture(
+            Self.store(Self.filler(count), as: "stream", key: "s") + [
+                ["XGROUP", "CREATE", "s", "readers", "0"],
+                ["XREADGROUP", "GROUP", "readers", "ada@example.org", "STREAMS", "s", ">"],
+                ["XGROUP", "CREATECONSUMER", "s", "readers", #"corp\bob"#],
+            ])
+        for pattern in ["readers", "ada@example", #"corp\\bob"#] {
+            let lines = try Self.lines(GrepQuery(pattern), fixture)
+            #expect(lines.count == 1 && "\(lines)".contains("ada@example.org"))
+        }
+        var inverted = GrepQuery("number")
+        inverted.options.inverted = true
+        #expect(try Self.lines(inverted, fixture) == [])
     }
 
     @Test("a change that is only in the root is searched", arguments: ["set", "hash", "zset"])

@@ -28,6 +28,7 @@ package enum DocumentSelection: Equatable, Sendable {
     package struct Builder {
         private let type: GrepvineContentType
         private var removals: [ElementRemoval] = []
+        private var groups = ElementRemoval(.stream, chunk: ElementRemoval.groupMarker)
         private var lastPart = -1
         private var count = 0
         private var bytes = 0
@@ -35,8 +36,8 @@ package enum DocumentSelection: Equatable, Sendable {
         /// The size at which further elements are left to another search.
         private static let maxBytes = 4 << 20
         /// The limit on the elements of one removal, each of which may need a chunk of its own.
-        /// It must be at least `maxFieldsOfDocument`. A list has one removal for each chunk instead.
-        private static let maxElements = 128
+        /// `finish` needs no less. A list has one removal for each chunk instead.
+        private static let maxElements = DocumentSelection.maxFieldsOfDocument
 
         package init(_ type: GrepvineContentType) { self.type = type }
 
@@ -48,6 +49,9 @@ package enum DocumentSelection: Equatable, Sendable {
             chunk: [UInt8]
         ) {
             guard bytes < Self.maxBytes else { return }
+            guard !element.isGroup else {
+                return groups.elements.append(CollectionElement(ElementRemoval.groupMarker))
+            }
             let isList = type == .list
             if isList ? part != lastPart : count % Self.maxElements == 0 {
                 removals.append(ElementRemoval(type, chunk: isList ? chunk : []))
@@ -63,14 +67,26 @@ package enum DocumentSelection: Equatable, Sendable {
 
         /// Completes the hit of the collection, which has matched, and returns its lines.
         package func finish(_ hit: inout HitList.Totals) -> [UInt8] {
-            hit.matches = count
+            hit.matches = count + groups.elements.count
             // A hash's last removal is a full one, so that the hash holds many documents until then.
             // Otherwise a job that resumes after a failure would delete the rest as one document.
-            let ordered: [ElementRemoval] = type == .hash ? removals.reversed() : removals
+            var ordered: [ElementRemoval] = type == .hash ? removals.reversed() : removals
+            if !groups.elements.isEmpty { ordered.append(groups) }
             let lines = (ordered.isEmpty ? [ElementRemoval(type)] : ordered).enumerated().map {
                 GrepHit.Line(number: $0 + 1, offset: 0, text: $1.encoded, isMatch: true)
             }
             return HitLineCodec.encode(lines)
         }
+    }
+}
+
+extension GrepHit {
+    /// The number of `selectedElements` that are consumer groups, which a job reports and leaves.
+    package var selectedGroups: Int {
+        guard matches > 0, let last = lines.last,
+            let removal = try? ElementRemoval(decoding: last.bytes[...]),
+            removal.type == .stream, removal.chunk == ElementRemoval.groupMarker
+        else { return 0 }
+        return removal.elements.count
     }
 }

@@ -11,6 +11,10 @@ struct ElementRemoval {
     /// Each member, field or entry ID with the digest as its value. List elements have no name.
     var elements: [CollectionElement] = []
 
+    /// In place of a `chunk`, marks a removal that only counts the matching consumer groups of a
+    /// stream. It changes nothing, because their pending entries may be anybody's.
+    static let groupMarker = StreamValue.groupLine
+
     private typealias Codec = CollectionTextCodec
 
     init(_ type: GrepvineContentType, chunk: [UInt8] = []) {
@@ -47,6 +51,7 @@ struct ElementRemoval {
         guard value?.contentType.unchunked == type else { return ChangeOutcome(isGone: true) }
         switch type {
         case .list: return try removeFromList(&value, context)
+        case .stream where chunk == Self.groupMarker: return ChangeOutcome()
         case .stream: return try removeFromStream(&value, context)
         case .hash: return try removeFromTable(&value, by: "hdel", context)
         case .set: return try removeFromTable(&value, by: "srem", context)

@@ -5,7 +5,8 @@ package import GrepvineDistCore
 ///
 /// A hash field is its name, a tab and its value, and a sorted set's member is followed by a tab
 /// and its score. A stream entry is its ID, fields and values, separated by tabs. Expiry times and
-/// a stream's metadata lines are left out.
+/// a stream's metadata lines are left out. On request, a consumer group is an element too: its name
+/// and those of its consumers, separated by tabs.
 package struct DecodedElements {
     /// The position of one element.
     package struct Element {
@@ -16,6 +17,8 @@ package struct DecodedElements {
         /// The element's bytes in `text`.
         package let range: Range<Int>
         fileprivate let columns: Range<Int>
+        /// Whether this is a consumer group and not an entry of its stream.
+        package let isGroup: Bool
     }
 
     /// The elements in order. A line feed follows each one that does not end with a line feed.
@@ -30,7 +33,10 @@ package struct DecodedElements {
     /// Decodes complete lines of a collection of the unchunked type `type`.
     ///
     /// - Parameter time: If given, hash fields that have expired by then are left out.
-    package init(_ lines: [UInt8], of type: GrepvineContentType, at time: GrepvineTime? = nil) {
+    package init(
+        _ lines: [UInt8], of type: GrepvineContentType, at time: GrepvineTime? = nil,
+        includesGroups: Bool = false
+    ) {
         text.reserveCapacity(lines.count)
         var offset = 0
         var line = 0
@@ -38,14 +44,16 @@ package struct DecodedElements {
             let start = text.count
             let firstColumn = columns.count
             var end = offset
-            let expiry = appendElement(of: lines, at: &end, type)
-            var isKept = type != .stream || lines[offset] != UInt8(ascii: "@")
+            let isMetadata = type == .stream && lines[offset] == UInt8(ascii: "@")
+            let isGroup = isMetadata && includesGroups && appendGroup(of: lines, at: &end)
+            let expiry = isGroup ? nil : appendElement(of: lines, at: &end, type)
+            var isKept = !isMetadata || isGroup
             if let expiry, let time, expiry <= time { isKept = false }
             if isKept {
                 elements.append(
                     Element(
                         line: line, offset: offset, range: start..<text.count,
-                        columns: firstColumn..<columns.count))
+                        columns: firstColumn..<columns.count, isGroup: isGroup))
                 if text.count == start || text.last != Self.lineFeed { text.append(Self.lineFeed) }
             } else {
                 text.removeLast(text.count - start)
@@ -67,7 +75,7 @@ package struct DecodedElements {
     {
         guard type == .chunk else {
             let lines = type.isChunkedTable ? RootRecord.patches(in: value) : value
-            return [Self(lines, of: type.unchunked)]
+            return [Self(lines, of: type.unchunked, includesGroups: true)]
         }
         // A chunk does not record the type of its collection. Only streams decode differently, and
         // the name of a hash field can look like an entry's ID, so such a chunk is decoded twice.
@@ -92,6 +100,23 @@ package struct DecodedElements {
         let expiry = Int64(decimal: Self.column(of: lines, at: &index))
         while index < lines.count, lines[index] != Self.lineFeed { index += 1 }
         return expiry.map { GrepvineTime(milliseconds: $0) }
+    }
+
+    /// Decodes the line at `index` like `appendElement` if it is a consumer group's. Otherwise it
+    /// returns false and changes nothing.
+    private mutating func appendGroup(of lines: [UInt8], at index: inout Int) -> Bool {
+        var end = index
+        guard Self.column(of: lines, at: &end) == StreamValue.groupLine,
+            Self.skipTab(in: lines, at: &end),
+            let group = ConsumerGroup(Self.column(of: lines, at: &end))
+        else { return false }
+        for (position, name) in ([group.name] + group.consumers.map(\.name)).enumerated() {
+            if position > 0 { text.append(Self.tab) }
+            columns.append(text.count..<text.count + name.count)
+            text += name
+        }
+        index = lines[end...].firstIndex(of: Self.lineFeed) ?? lines.count
+        return true
     }
 
     /// Decodes the alternating fields and values of a stream entry, which are encoded like a list.

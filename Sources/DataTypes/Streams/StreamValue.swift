@@ -125,7 +125,7 @@ struct StreamValue: Equatable, Sendable {
     private static let lastLine = Array("@last".utf8)
     private static let goneLine = Array("@gone".utf8)
     private static let deletedLine = Array("@deleted".utf8)
-    private static let groupLine = Array("@group".utf8)
+    static let groupLine = Array("@group".utf8)
 
     init(_ value: StoredValue?) throws(CommandFailure) {
         guard let value else { return }

@@ -1,4 +1,5 @@
 import Grepvine
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineJSON
 
@@ -16,6 +17,11 @@ struct ChangePreview {
         var rejected = 0
         var obstacles: [JobError] = []
         var summary = GrepSummary()
+
+        mutating func reject(_ obstacle: JobError) {
+            rejected += 1
+            if rejected <= ChangePreview.maxReportedKeys { obstacles.append(obstacle) }
+        }
     }
 
     private static let maxKeys = 5
@@ -161,16 +167,19 @@ struct ChangePreview {
             switch event {
             case .hit(let hit):
                 if let owner, let obstacle = work.obstacle(to: hit, for: owner) {
-                    matches.rejected += 1
-                    if matches.rejected <= maxReportedKeys { matches.obstacles.append(obstacle) }
+                    matches.reject(obstacle)
                     break
                 }
-                matches.count += max(1, hit.selectedElements)
+                let groups = hit.selectedGroups
+                let elements = hit.selectedElements - groups
+                if groups > 0 { matches.reject(.groupNames(hit.key)) }
+                if groups > 0, elements == 0 { break }
+                matches.count += max(1, elements)
                 matches.keyCount += 1
-                if hit.selectedElements > 0 { matches.partialKeys += 1 }
+                if elements > 0 { matches.partialKeys += 1 }
                 guard matches.keyCount <= limit else { break }
                 matches.keys.append(hit.key)
-                if hit.selectedElements > 0 { matches.elements[hit.key] = hit.selectedElements }
+                if elements > 0 { matches.elements[hit.key] = elements }
             case .summary(var summary):
                 matches.summary = summary
                 guard !summary.coversAllPartitions else { break }

@@ -133,6 +133,16 @@ struct MCPToolTests {
         #expect(redis.complete(["LLEN", "q/tasks"]) == ":2\r\n")
     }
 
+    @Test("a deletion by pattern fails for a matching consumer group, and leaves its stream")
+    func deletionOfGroups() throws {
+        let redis = TestRedisClient(http.test)
+        _ = redis.complete(["XADD", "q/mail", "*", "to", "bob"])
+        _ = redis.complete(["XGROUP", "CREATE", "q/mail", "ada", "0"])
+        let result = try http.tool("delete", #""prefix":"q/","pattern":"ada""#)
+        #expect(result.error == "bad-request" && result.text.contains("XGROUP"))
+        #expect(redis.complete(["XLEN", "q/mail"]) == ":1\r\n")
+    }
+
     @Test("an edit needs one occurrence, and keeps the type and the expiry")
     func edit() throws {
         try http.tool("write", #""key":"k","content":"[1,1,2]","content_type":"json","ttl":"1h""#)

@@ -50,6 +50,8 @@ struct MCPPrefixDelete: MCPToolRun {
     private var hasChangedKeys = false
     /// The removals that are left for the keys that lose only their matching elements.
     private var removals: [GrepvineKey: ArraySlice<[UInt8]>] = [:]
+    /// The first stream that keeps a match in the names of its consumer groups.
+    private var obstacle: JobError?
 
     static let maxKeys = 1000
     private static let maxDuration = Duration.seconds(10)
@@ -88,7 +90,7 @@ struct MCPPrefixDelete: MCPToolRun {
                 throw error.with(.notApplied)
             }
             // A further grep is left to the next call, because its cursor would lack the ages.
-            guard case .send(.grepNext) = step else { return proceed(at: 0, mayContinue: true) }
+            guard case .send(.grepNext) = step else { return try proceed(at: 0, mayContinue: true) }
             return step
         }
         let key = list.listing.page.keys[index].key
@@ -103,7 +105,7 @@ struct MCPPrefixDelete: MCPToolRun {
             if outcome.isGone || outcome.isChanged { hasChangedKeys = true }
             removals[key]?.removeFirst()
             if removals[key]?.isEmpty == false {
-                return proceed(at: index, mayContinue: mayContinue)
+                return try proceed(at: index, mayContinue: mayContinue)
             }
         case .applied(_, let existed): deleted += existed ? 1 : 0
         case .unmet: hasChangedKeys = true
@@ -114,7 +116,7 @@ struct MCPPrefixDelete: MCPToolRun {
                     + " then \(MCPKeyText.excerpt(key)) failed: \(failure.cause)",
                 outcome: deleted == 0 ? failure.outcome : .partial)
         }
-        return proceed(at: index + 1, mayContinue: mayContinue)
+        return try proceed(at: index + 1, mayContinue: mayContinue)
     }
 
     private mutating func noteRemovals(in hits: HitList) {
@@ -124,10 +126,13 @@ struct MCPPrefixDelete: MCPToolRun {
             }
             removals[hit.key] = found[...]
             if !isComplete { hasChangedKeys = true }
+            if hit.selectedGroups > 0 { obstacle = obstacle ?? .groupNames(hit.key) }
         }
     }
 
-    private mutating func proceed(at index: Int, mayContinue: Bool) -> MCPToolStep {
+    private mutating func proceed(at index: Int, mayContinue: Bool) throws(GrepvineError)
+        -> MCPToolStep
+    {
         let keys = list.listing.page.keys
         next = index
         if index < keys.count, mayContinue {
@@ -135,6 +140,13 @@ struct MCPPrefixDelete: MCPToolRun {
                 return .send(.atomic(keys[index].key, AtomicCommand(removing: removal)))
             }
             return MCPKeyDelete.delete(keys[index].key, at: isFiltered ? keys[index].version : nil)
+        }
+        if let obstacle {
+            throw GrepvineError(
+                .badRequest,
+                cause: "\(deleted.counted("document was", "documents were")) deleted, but matches"
+                    + " remain in \(obstacle.message)",
+                outcome: deleted == 0 ? .notApplied : .partial)
         }
         let hasMore = index < keys.count || list.listing.hasMore || hasChangedKeys
         let coverage = MCPCoverage(list.listing.summary, hasMore: hasMore, cursor: nil)
