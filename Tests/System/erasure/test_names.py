@@ -4,7 +4,7 @@ import json
 import pathlib
 import subprocess
 
-from harness import call, wait_until
+from harness import Connection, call, wait_until
 
 ADDRESS = b"ada@example.org"
 
@@ -49,3 +49,35 @@ def test_no_name_stays_in_the_files_after_a_compaction(new_cluster):
     assert "3 of 3 nodes" in second.require("compact")
     assert [files_with_address(node) for node in nodes] == [[], [], []]
     assert call(first.resp, "EXISTS", "user:bob@example.org", "row:1") == 2
+
+
+def test_no_consumer_user_rule_or_ingest_error_stays_in_the_files(new_cluster):
+    cluster = new_cluster(persistent=True)
+    first, second, _ = nodes = cluster.start(3)
+    address = ADDRESS.decode()
+    with Connection(first.resp) as client:
+        client.pipeline([("XADD", "mail", "*", "to", f"bob{number}") for number in range(1000)])
+    for group, consumer in ("senders", address), (f"feed:{address}", "reader"):
+        call(first.resp, "XGROUP", "CREATE", "mail", group, 0)
+        call(first.resp, "XREADGROUP", "GROUP", group, consumer, "STREAMS", "mail", ">")
+    call(first.resp, "ACL", "SETUSER", address)
+    first.require("rule", "set", f"{address}/", "--ttl", "1h")
+    reply = first.request("POST", "/v1/ingest?format=csv&numeric=age", f"age\n30\n{address}\n",
+                          {"Idempotency-Key": "once"})
+    assert reply[0] == 200 and ADDRESS in reply[2]
+
+    assert second.require("grep", "-F", address).count(address) == 2
+    assert address in second.require("user", "list") and address in second.require("rule", "list")
+    code, output = first.run("grep", "-F", address, "--delete", "--yes")
+    assert code == 3 and "key mail: the name of a consumer group or consumer" in output
+    pending = [entry[0] for entry in call(first.resp, "XRANGE", "mail", "-", "+")]
+    call(first.resp, "XCLAIM", "mail", "senders", "other", 0, *pending, "JUSTID")
+    call(first.resp, "XGROUP", "DELCONSUMER", "mail", "senders", address)
+    call(first.resp, "XGROUP", "DESTROY", "mail", f"feed:{address}")
+    first.require("user", "remove", address)
+    first.require("rule", "delete", f"{address}/")
+    assert second.run("grep", "-F", address)[0] == 1
+
+    assert "3 of 3 nodes" in second.require("compact")
+    assert [files_with_address(node) for node in nodes] == [[], [], []]
+    assert call(first.resp, "XPENDING", "mail", "senders")[0] == 1000
