@@ -107,6 +107,58 @@ struct DeletionModelTests {
         #expect(try node.call("busy text", ["strlen"]) == .count(4))
     }
 
+    @Test(
+        "a collection that a failed worker has made too new is reported",
+        arguments: [("rpush", "llen"), ("sadd", "scard")])
+    func interruptedRemoval(add: String, count: String) throws {
+        let node = try DeletingNode()
+        try node.call("c", [add, "bob"] + (0..<1000).map { "ada \($0)" })
+        var query = GrepQuery("ada")
+        query.filter.olderThan = .zero
+        var hasFailed = false
+        let job = try node.run(query) {
+            guard !hasFailed, try node.call("c", [count]) != .count(1001) else { return }
+            hasFailed = true
+            node.secure.test.node.jobs.attempt = nil
+        }
+        try #require(node.call("c", [count]) != .count(1))
+        #expect(job.counts.rejected == 1 && job.errors.map(\.code) == ["run-again"])
+        #expect(job.errors.first?.message.hasPrefix("key c: a worker") == true)
+        let repeated = try node.run(query, id: "again")
+        #expect(try repeated.errors.isEmpty && node.call("c", [count]) == .count(1))
+    }
+
+    @Test("a repeated part reports no collection that it has finished")
+    func repeatedPart() throws {
+        let node = try DeletingNode()
+        try node.call("c", ["rpush", "bob"] + (0..<1000).map { "ada \($0)" })
+        var query = GrepQuery("ada")
+        query.filter.olderThan = .zero
+        var hasFailed = false
+        let job = try node.run(query) {
+            guard !hasFailed, node.waitingHits == ["c"] else { return }
+            hasFailed = true
+            node.secure.test.node.jobs.attempt = nil
+        }
+        #expect(job.repeatedParts == 1 && job.errors.isEmpty)
+        #expect(try node.call("c", ["llen"]) == .count(1))
+    }
+
+    @Test("a consumer whose name matches is reported, and keeps its entries", arguments: [0, 2])
+    func consumers(matchingEntries: Int) throws {
+        let node = try DeletingNode()
+        try node.call("s", ["xadd", "*", "to", "bob"])
+        for _ in 0..<matchingEntries { try node.call("s", ["xadd", "*", "to", "ada"]) }
+        _ = node.redis.complete(["XGROUP", "CREATE", "s", "mail", "0"])
+        _ = node.redis.complete(
+            ["XREADGROUP", "GROUP", "mail", "ada", "COUNT", "1", "STREAMS", "s", ">"])
+        let job = try node.run("ada")
+        #expect(job.counts == JobCounts(applied: matchingEntries, rejected: 1))
+        #expect(job.errors.map(\.code) == ["hidden-name"])
+        #expect(try node.call("s", ["xlen"]) == .count(1))
+        #expect(try node.call("s", ["xpending", "mail"]).elements.first == .count(1))
+    }
+
     @Test("a match that moves before each command is reported with its key")
     func endlessMoves() throws {
         let node = try DeletingNode()
@@ -365,11 +417,12 @@ private final class DeletingNode {
     }
 
     /// Runs a job to its end, and calls `write` between its searches and its commands.
-    func run(_ query: GrepQuery, _ action: GrepJob.Action = .delete, write: () throws -> Void = {})
-        throws -> Job
-    {
+    func run(
+        _ query: GrepQuery, _ action: GrepJob.Action = .delete, id: String = "j",
+        write: () throws -> Void = {}
+    ) throws -> Job {
         let test = secure.test
-        _ = try secure.admin.call(.job(.create(.grep(GrepJob(query, action)), id: "j")))
+        _ = try secure.admin.call(.job(.create(.grep(GrepJob(query, action)), id: id)))
         for _ in 0..<5000 where test.node.jobs.isActive || test.node.jobs.attempt != nil {
             let effects = test.effects
             test.node.effects = []
@@ -377,7 +430,7 @@ private final class DeletingNode {
             try write()
             test.advance(.milliseconds(1))
         }
-        guard case .job(let report) = try secure.admin.call(.job(.show("j"))) else {
+        guard case .job(let report) = try secure.admin.call(.job(.show(id))) else {
             throw GrepvineError.notApplied(.badRequest, "the job cannot be shown")
         }
         try #require(report.jobs[0].isFinished)

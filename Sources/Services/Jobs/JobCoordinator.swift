@@ -760,7 +760,7 @@ extension JobCoordinator {
     /// Requests more hits, and reports when that is due.
     package mutating func endStep(_ context: NodeContext) {
         guard var attempt = self.attempt.take() else { return }
-        attempt.continueSweep(now: context.now.wall)
+        attempt.continueSearching(now: context.now.wall)
         if attempt.ending == nil { fetchHits(for: &attempt, context) }
         if !attempt.isReporting, attempt.outcome != nil || attempt.nextReport <= context.now.instant
         {

@@ -16,6 +16,13 @@ struct PartAttempt {
         case ended
     }
 
+    /// The search for collections that an earlier attempt may have left partly changed. Its first
+    /// removal has made them too new for a condition on age (docs/design/jobs.md).
+    private enum Audit {
+        case due(since: GrepvineTime)
+        case running(since: GrepvineTime)
+    }
+
     /// The work that is left for one hit. A key has one command in flight at a time.
     struct Change {
         let key: GrepvineKey
@@ -47,9 +54,10 @@ struct PartAttempt {
     /// Set when the attempt must send no further commands, to the transition that ends it.
     private(set) var ending: Job.Transition?
     private(set) var sweep: Sweep?
+    private var audit: Audit?
     /// Whether the job has taken a hash below the size from which it holds many documents.
     private var hasShrunkHash = false
-    /// The keys that the sweep has reported as left.
+    /// The keys that have been reported as left, and that a later search may find again.
     private var reported: Set<GrepvineKey> = []
     /// The documents that earlier attempts have changed.
     private let earlierApplied: Int
@@ -79,6 +87,11 @@ struct PartAttempt {
         counts = JobCounts(applied: findsApplied ? 0 : earlierApplied, skipped: part.counts.skipped)
         counts.shrunkHashes = part.counts.shrunkHashes
         hasShrunkHash = part.counts.shrunkHashes > 0
+        if part.attempts > 1, work.action == .delete, work.sparesLaterWrites,
+            work.query.selectsByContent
+        {
+            audit = .due(since: Sweep.firstWrite(after: job.createdAt))
+        }
         renewedAt = now
         nextReport = now + Self.reportInterval
         nextStep = now
@@ -94,8 +107,14 @@ struct PartAttempt {
         } else {
             query.partitions = PartitionSet(partitions)
         }
+        if case .running(let since)? = audit {
+            query.filter.notBefore = max(since, query.filter.notBefore ?? since)
+            query.filter.before = nil
+        }
         return query
     }
+
+    private var isAuditing: Bool { if case .running? = audit { true } else { false } }
 
     /// The transition that ends the attempt; nil while it has work left or in flight.
     var outcome: Job.Transition? {
@@ -114,11 +133,14 @@ struct PartAttempt {
         search = .unopened
     }
 
-    /// Begins the next search of the sweep, if the last has ended and another is needed.
-    mutating func continueSweep(now: GrepvineTime) {
-        guard ending == nil, outcome == .complete, let step = sweep?.finishSearch(now: now) else {
-            return
+    /// Begins the audit or the next search of the sweep, if the last has ended and one is needed.
+    mutating func continueSearching(now: GrepvineTime) {
+        guard ending == nil, outcome == .complete else { return }
+        if case .due(let since)? = audit.take() {
+            audit = .running(since: since)
+            search = .unopened
         }
+        guard let step = sweep?.finishSearch(now: now) else { return }
         switch step {
         case .search: search = .unopened
         case .end: end(with: .complete)
@@ -133,7 +155,7 @@ struct PartAttempt {
         queue = (Array(queue) + batch.hits.compactMap { change(for: $0) })[...]
         (search, stream) = batch.summary == nil ? (.paused, batch.stream) : (.ended, nil)
         guard let summary = batch.summary else { return }
-        if sweep == nil {
+        if sweep == nil, !isAuditing {
             counts.unreadable += summary.unreadableValues
             counts.untested += summary.untestedValues
             counts.unrecognized += summary.unrecognizedValues
@@ -148,19 +170,29 @@ struct PartAttempt {
     /// Returns nil if the hit has to stay.
     private mutating func change(for hit: GrepHit) -> Change? {
         if let error = work.obstacle(to: hit, for: owner) {
-            // The key's own part has reported it.
-            if sweep == nil { leave(error) }
+            // The first search of the key's own part has reported it.
+            if sweep == nil, !isAuditing { leave(error) }
             return nil
         }
+        guard !isAuditing else {
+            if hit.selectedElements > hit.selectedGroups { leave(hit.key, .interrupted(hit.key)) }
+            return nil
+        }
+        if sweep == nil, hit.selectedGroups > 0 { leave(hit.key, .groupNames(hit.key)) }
         switch DocumentSelection(hit) {
         case .key(isHash: true) where hasShrunkHash:
-            if reported.insert(hit.key).inserted { leave(.mayHaveShrunk(hit.key)) }
+            leave(hit.key, .mayHaveShrunk(hit.key))
             return nil
         case .key: return Change(key: hit.key, version: hit.version)
+        case .elements(let removals, _)
+        where sweep != nil && work.sparesLaterWrites && removals.count > 1:
+            // No audit would cover this key if the sweep failed between the removals.
+            leave(hit.key, .tooManyElements(hit.key))
+            return nil
         case .elements(let removals, let isComplete):
             if !isComplete { sweep?.hasMore = true }
             // The removals make the key too new for a later search.
-            if !isComplete, work.sparesLaterWrites { leave(.tooManyElements(hit.key)) }
+            if !isComplete, work.sparesLaterWrites { leave(hit.key, .tooManyElements(hit.key)) }
             let version = work.sparesLaterWrites ? hit.version : nil
             return Change(key: hit.key, version: version, removals: removals[...])
         }
@@ -252,6 +284,11 @@ struct PartAttempt {
     private mutating func leave(_ error: JobError) {
         counts.rejected += 1
         errors.add(error)
+    }
+
+    /// Records a key that keeps a match, and counts it once although several searches find it.
+    private mutating func leave(_ key: GrepvineKey, _ error: JobError) {
+        if reported.insert(key).inserted { leave(error) }
     }
 
     mutating func end(with transition: Job.Transition) { ending = ending ?? transition }

@@ -28,9 +28,12 @@ struct Sweep {
     private static let margin = VersionClock.tolerance * 2
 
     init(jobStart: GrepvineTime, now: GrepvineTime) {
-        since = jobStart + (.zero - Self.margin)
+        since = Self.firstWrite(after: jobStart)
         searchStart = now
     }
+
+    /// Returns the lowest time that the version of a write can have if it is stored after `time`.
+    static func firstWrite(after time: GrepvineTime) -> GrepvineTime { time + (.zero - margin) }
 
     mutating func miss(_ key: GrepvineKey) {
         if missed.count < Job.maxErrors, !missed.contains(key) { missed.append(key) }
@@ -42,7 +45,7 @@ struct Sweep {
             missed = []
             hasMore = false
         }
-        since = max(since, searchStart + (.zero - Self.margin))
+        since = max(since, Self.firstWrite(after: searchStart))
         searchStart = now
         cleanSearches = missed.isEmpty && !hasMore ? cleanSearches + 1 : 0
         if !missed.isEmpty { failedSearches += 1 }
