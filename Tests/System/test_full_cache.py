@@ -181,10 +181,11 @@ def test_an_eviction_floor_hides_no_job_and_no_idempotency_key(new_cluster):
     first, second, third = cluster.start(3)
     write(first, KEYS)
     third.require("chaos", "set", "--drop", "100%")
+    wait_until("the node counts as down", lambda: first.metrics()['members{state="alive"}'] == 2)
     ingest = "POST", "/v1/ingest?prefix=events/", "{}", {"Idempotency-Key": "once"}
     assert first.request(*ingest)[0] == 200
     first.require("set", "person", "ada@example.org")
-    job = first.require("grep", "ada@example", "--delete", "--yes", "--no-wait").strip()
+    job = first.require("grep", "ada", "--prefix", "per", "--delete", "--yes", "--no-wait").strip()
     first.require("jobs", "wait", job)
     # The restart raises the floors to this write, and loses the hints.
     third.require("set", "later", "value", "--consistency", "one")
