@@ -93,13 +93,9 @@ final class InMemoryStore: @unchecked Sendable {
             throw .notApplied(.badRequest, "\(reason); nothing was written")
         }
         let version = earlier ?? versions.next(at: now)
-        let stored = record(of: key, at: now).version
-        guard version >= stored else {
-            throw GrepvineError(
-                .conflict, "the key \(key) has a newer version than the retry", isDefinite: false)
-        }
         versions.advance(version.clock)
-        if version > stored {
+        // A retry has been applied already, and may have been overwritten since.
+        if version > record(of: key, at: now).version {
             records[.keys, default: [:]][key] = InMemoryRecord(value: value, version: version)
         }
         return GrepvineWriteReceipt(version: version, acks: 1, owners: 1)
