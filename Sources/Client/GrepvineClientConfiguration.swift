@@ -51,8 +51,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// cluster's default. For keys that the near cache covers, a level
     /// below QUORUM is raised to QUORUM.
     public var writeConsistency: GrepvineConsistency?
-    /// The time limit for calls that specify none, including topology discovery, connecting and all
-    /// retries. Defaults to 5 seconds.
+    /// How long a call without a timeout of its own waits for each reply, including topology
+    /// discovery, connecting and retries. Defaults to 5 seconds.
     public var timeout = Duration.seconds(5)
     /// The time after which a grep without its own timeout stops if it makes no progress. No grep
     /// takes more than 10 minutes. The summary reports any partitions that were not searched.
