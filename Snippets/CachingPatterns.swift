@@ -62,4 +62,26 @@ try await withGrepvineClient(configuration) { client in
     try await database.save(Product(name: "Lamp", price: 30), as: id)
     try await client.invalidate(tag: "prices")
     print(offers)
+
+    let row = try await products.getOrCompute(id) { entry in
+        let product = try await database.product(id)
+        entry.tags = ["row:\(id)"]
+        if product?.price == 0 { entry.expiration = .after(.seconds(10)) }
+        return product
+    }
+    print(row?.name ?? "no such product")
+
+    let resilient = lists.with(
+        policy: .init(
+            expiration: .after(.seconds(60)), staleIfError: .seconds(3600),
+            staleIfSlowerThan: .milliseconds(200)))
+    let featured = try await resilient.getOrCompute("featured") {
+        try await database.bestsellers()
+    }
+    print(featured)
+
+    let sessions = client.keyspace("session:", of: String.self)
+    try await sessions.with(tags: ["user:7"]).set("s1", "Ada", expiration: .after(.seconds(1800)))
+    let user = try await sessions.get("s1", sliding: .seconds(1800))
+    print(user ?? "logged out")
 }

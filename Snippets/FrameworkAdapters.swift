@@ -68,14 +68,16 @@ struct SessionStore: Sendable {
     var idleTimeout = Duration.seconds(12 * 3600)
 
     /// Returns the ID of the new session: 256 random bits as hexadecimal digits.
-    func create(_ data: [String: String]) async throws -> String {
+    func create(_ data: [String: String], tags: [String] = []) async throws -> String {
         let id = (0..<64).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
-        try await sessions.with(consistency: .quorum).set(id, data, expiration: .after(idleTimeout))
+        try await sessions.with(consistency: .quorum, tags: tags)
+            .set(id, data, expiration: .after(idleTimeout))
         return id
     }
 
     func read(_ id: String) async throws -> [String: String]? {
-        isValid(id) ? try await sessions.with(consistency: .quorum).get(id) : nil
+        guard isValid(id) else { return nil }
+        return try await sessions.with(consistency: .quorum).get(id, sliding: idleTimeout)
     }
 
     /// Does nothing if the session has ended, so that a slow request cannot undo a logout.

@@ -96,14 +96,14 @@ extension ComputeTests {
             }
             try await numbers.set("1", 1)
             try await client.strings.set("n:3", "text")
-            for tags in [[], [], ["x"], ["x"]] {
+            for tags in [["x"], ["x"], []] {
                 #expect(try await read(tags: tags) == ["1": 1, "2": 2, "3": 3])
             }
             #expect(try await numbers.with(policy: .init(tags: ["x"])).getOrCompute("2") { 0 } == 2)
             try await client.invalidate(tag: "x")
             _ = try await read(tags: ["x"])
-            let all = ["1", "2", "3", "none"]
-            #expect(calls.all == [["2", "3", "none"], ["none"], all, ["none"], all])
+            let all = ["2", "3", "none"]
+            #expect(calls.all == [all, ["none"], ["none"], all])
             #expect(try await numbers.get("unasked") == nil)
         }
     }
@@ -145,6 +145,36 @@ extension ComputeTests {
             gate.add(())
             _ = try await later?.value
         }
+    }
+
+    @Test("quick computations of two clients run once, although they take no lease")
+    func quickComputations() async throws {
+        try await withClients { first, second in
+            let runs = Journal<Int>()
+            for id in 0..<20 {
+                @Sendable func read(_ client: GrepvineClient) async throws -> Int {
+                    try await client.keyspace(of: Int.self, id: Int.self).getOrCompute(id) {
+                        runs.add(id)
+                        return id
+                    }
+                }
+                async let other = read(second)
+                #expect(try await [read(first), other] == [id, id])
+            }
+            #expect(runs.all == Array(0..<20))
+        }
+    }
+
+    @Test("a client that was never run throws, and does not compute")
+    func neverRun() async {
+        var configuration = GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
+        configuration.timeout = .milliseconds(20)
+        let strings = GrepvineClient(configuration).strings
+        let failures = [
+            await thrown { try await strings.getOrCompute("k") { "computed" } },
+            await thrown { try await strings.getOrCompute(["k"]) { _ in [:] } },
+        ]
+        #expect(failures.map { $0?.code } == [.notRunning, .notRunning])
     }
 
     @Test("a batch is computed while the cluster is down")

@@ -59,7 +59,7 @@ struct TaggedValueTests {
         }
     }
 
-    @Test("tags and stamps move with their partitions", .long)
+    @Test("tags and their values move with their partitions", .long)
     func move() async throws {
         try await withTestCluster(nodes: 3) { cluster in
             let cache = try cluster.makeClient { $0.extendTimeouts() }
@@ -152,8 +152,9 @@ struct TaggedValueTests {
             let refusals = [
                 await thrown { try await client.invalidate(tag: "bank:rates") },
                 await thrown {
-                    try await shop.with(policy: .init(tags: ["bank:rates"])).getOrCompute("offers")
-                    { 4 }
+                    try await shop.with(policy: .init(tags: ["bank:rates"])).getOrCompute("rates") {
+                        4
+                    }
                 },
             ]
             #expect(refusals.map { $0?.code } == [.permissionDenied, .permissionDenied])

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineTransport
 
 /// A stored value as keyspaces see it: without its header, and with the verdict of its tags.
@@ -56,6 +56,16 @@ struct CheckedEntry: Sendable {
 extension StoredEntry {
     /// Whether the value is valid as it is stored.
     var needsNoCheck: Bool { stamp == 0 && !TagHeader.isPresent(in: value) }
+
+    /// The entry for a backup or an export. These hold no stamps, so a stamped value gets a header
+    /// that keeps it a miss.
+    package var portable: StoredEntry {
+        guard stamp != 0 else { return self }
+        var copy = self
+        copy.value = TagHeader.unusable(value, contentType)
+        copy.stamp = 0
+        return copy
+    }
 }
 
 /// The checks of values that have been read.

@@ -50,7 +50,17 @@ struct TagHeader: Hashable, Sendable {
     /// take a part of the value for one.
     func attached(to value: [UInt8], _ type: GrepvineContentType) -> [UInt8] {
         guard !isEmpty || Self.isPresent(in: value) else { return value }
-        let text = text
+        return Self.attach(text, to: value, type)
+    }
+
+    /// Returns the bytes of a value that is a miss for every keyspace.
+    static func unusable(_ value: [UInt8], _ type: GrepvineContentType) -> [UInt8] {
+        attach([digits[0]], to: value, type)
+    }
+
+    private static func attach(_ text: [UInt8], to value: [UInt8], _ type: GrepvineContentType)
+        -> [UInt8]
+    {
         let next = value.dropFirst().first { !" \t\r\n".utf8.contains($0) }
         if value.first == UInt8(ascii: "{"), next == Self.quote || next == Self.closingBrace {
             let comma = next == Self.quote ? [UInt8(ascii: ",")] : []

@@ -94,7 +94,7 @@ package struct KeyCopy {
         defer { follower?.cancel() }
         while !reader.isFinished, !isStopped {
             let entries = try await reader.next(client)
-            try receive(&self, entries)
+            try receive(&self, entries.map { ($0.key, $0.result.map(\.portable)) })
         }
         guard let follower else { return }
         follower.cancel()
