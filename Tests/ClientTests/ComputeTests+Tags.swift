@@ -159,7 +159,8 @@ extension ComputeTests {
                     }
                 }
                 async let other = read(second)
-                #expect(try await [read(first), other] == [id, id])
+                let values = try await [read(first), other]
+                #expect(values == [id, id])
             }
             #expect(runs.all == Array(0..<20))
         }

@@ -59,7 +59,7 @@ struct FencedReadTests {
     @Test("a read asks only for the header if that is all that the call needs")
     func readModes() async throws {
         try await withStaleClient(.clusterLevel) { client, node in
-            _ = try await client.strings.timeToLive(of: "described")
+            _ = try await KeyOperations(client).timedEntry(of: "described")
             var modes: [GrepvineKey: ReadMode] = [:]
             for case .get(let key, _, _, let mode) in node.dataRequests { modes[key] = mode }
             #expect(modes == ["price": .value, "described": .header])

@@ -426,7 +426,11 @@ extension Computation {
                 guard value != nil || mayHoldLease else { break }
                 let step = try await send(.fill(ifVersion: state.version, stored))
                 guard step.reply == .ok else { break }
-                ownPlaceholder = value == nil ? step.version : nil
+                // A value that expires at once leaves what looks like a new placeholder.
+                let now = client.clusterTime
+                let expiry = stored.map { $0.expiration.expiry(at: now) } ?? now
+                let isBrief = expiry.map { $0 - now < Self.claimLifetime } ?? false
+                ownPlaceholder = isBrief ? step.version : nil
                 guard value == nil else { return Outcome(value, step.version, validAt: checkedAt) }
                 if let ttl = rules.notFoundTTL {
                     let marker = Self.marker(of: step.version, generations)
