@@ -56,24 +56,31 @@ struct SurfaceTests {
     private func compilerErrors(
         to file: URL, _ options: [String] = ["-typecheck"]
     ) async throws -> String {
+        let language = [
+            "-swift-version", "6", "-warnings-as-errors",
+            "-enable-upcoming-feature", "MemberImportVisibility",
+        ]
+        return try await errors(of: "swiftc", language + options + [file.path])
+    }
+
+    /// Runs a tool of the toolchain that reads the package's modules.
+    private func errors(of tool: String, _ options: [String]) async throws -> String {
         // Waiting on the thread pool would make the calls of concurrent tests time out.
         try await withCheckedThrowingContinuation { continuation in
             Thread.detachNewThread {
-                continuation.resume(with: Result { try runCompiler(on: file, options) })
+                continuation.resume(with: Result { try run(tool, options) })
             }
         }
     }
 
-    private func runCompiler(on file: URL, _ options: [String]) throws -> String {
+    private func run(_ tool: String, _ options: [String]) throws -> String {
         let arguments: [String] =
             [
-                "-swift-version", "6", "-warnings-as-errors",
-                "-enable-upcoming-feature", "MemberImportVisibility",
                 "-module-cache-path", folder.appendingPathComponent("cache").path,
                 "-I", Self.products.appendingPathComponent("Modules").path, "-I", folder.path,
-            ] + Self.moduleMapFlags + options + [file.path]
-        let compiler = try ChildProcessStream("swiftc", arguments, includesErrors: true)
-        let (status, output) = try compiler.finish()
+            ] + Self.moduleMapFlags + options
+        let process = try ChildProcessStream(tool, arguments, includesErrors: true)
+        let (status, output) = try process.finish()
         return status == 0 ? "" : "status \(status): \(String(decoding: output, as: UTF8.self))"
     }
 
@@ -112,6 +119,32 @@ struct SurfaceTests {
             """
         let errors = try await compilerErrors(to: write(source, "Application.swift"))
         #expect(compiles ? errors.isEmpty : errors.contains("'Int'"), "\(errors)")
+    }
+
+    @Test("the client has at most 500 public symbols, including those that it re-exports")
+    func symbolCount() async throws {
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let description = try ChildProcessStream("swiftc", ["-print-target-info"]).finish().1
+        let info = try JSONSerialization.jsonObject(with: Data(description)) as? [String: Any]
+        let triple = try #require((info?["target"] as? [String: Any])?["triple"] as? String)
+        // Not every installation has the extractor on the path.
+        let paths = info?["paths"] as? [String: Any]
+        let resources = try #require(paths?["runtimeResourcePath"] as? String)
+        let options = [
+            "-module-name", "Grepvine", "-target", triple, "-output-dir", folder.path,
+            "-skip-synthesized-members",
+            "-experimental-allowed-reexported-modules=GrepvineDistCore,GrepvineTransport",
+        ]
+        let extractor = "\(resources)/../../bin/swift-symbolgraph-extract"
+        try #require(try await errors(of: extractor, options) == "")
+        var count = 0
+        for file in try FileManager.default.contentsOfDirectory(atPath: folder.path)
+        where file.hasSuffix(".symbols.json") {
+            let data = try Data(contentsOf: folder.appendingPathComponent(file))
+            let graph = try JSONSerialization.jsonObject(with: data) as? [String: Any]
+            count += try #require(graph?["symbols"] as? [Any]).count
+        }
+        #expect((400...500).contains(count))
     }
 
     @Test("each snippet compiles outside this package")
