@@ -107,6 +107,30 @@ struct KeyspaceContractTests {
         }
     }
 
+    @Test("pages are full, and in the order of their IDs", arguments: Backend.allCases)
+    func pages(_ backend: Backend) async throws {
+        func pages<ID>(of keyspace: GrepvineKeyspace<ID, Int>) async throws -> [[ID]] {
+            var pages: [[ID]] = []
+            var cursor: String?
+            repeat {
+                let page = try await keyspace.page(limit: 2, after: cursor)
+                pages.append(page.values.map(\.id))
+                cursor = page.cursor
+            } while cursor != nil
+            return pages
+        }
+        try await with(backend) { fixture in
+            for id in [1, 2, 3, 10, 20] { try await fixture.concrete.set(id, id) }
+            for id in 11...15 { try await fixture.concrete.with(tags: ["a"]).set(id, id) }
+            try await fixture.client.invalidate(tag: "a")
+            let named = fixture.client.keyspace("n:", of: Int.self)
+            #expect(try await pages(of: fixture.concrete) == [[1, 2], [3, 10], [20]])
+            #expect(try await pages(of: named) == [["1", "10"], ["2", "20"], ["3"]])
+            let error = await thrown { try await named.page(limit: 2, after: "!") }
+            #expect(error?.code == .badCursor)
+        }
+    }
+
     @Test("a sliding read writes only if much time has passed", arguments: Backend.allCases)
     func sliding(_ backend: Backend) async throws {
         try await with(backend) { fixture in

@@ -113,7 +113,7 @@ final class InMemoryStore: @unchecked Sendable {
         return .atomic(reply, record.version)
     }
 
-    /// Lists all keys that a query selects by their names, in one page.
+    /// Lists the keys that a query selects by their names. A cursor is the last key of its page.
     private func listing(_ query: GrepQuery, at now: GrepvineTime) throws(GrepvineError)
         -> GrepBatch
     {
@@ -122,15 +122,24 @@ final class InMemoryStore: @unchecked Sendable {
         guard query.pattern.isEmpty, query.options == listing.options, query.order == .key,
             query.output == listing.output, query.filter == listing.filter, query.grouping == nil
         else { throw .needsNode("a search") }
+        guard let last = Base64URL.decoded(query.cursor ?? "").map({ GrepvineKey($0) }) else {
+            throw .notApplied(.badCursor, "the cursor is not that of an in-memory client")
+        }
         var hits: [GrepHit] = []
-        for key in records[.keys, default: [:]].keys.sorted() {
+        var summary = GrepSummary()
+        for key in records[.keys, default: [:]].keys.filter({ $0 > last }).sorted() {
             guard key.bytes.starts(with: query.keyPrefix), !TagKey.contains(key.bytes),
                 query.filter.admits(key.bytes[query.idOffset...]),
                 let entry = record(of: key, at: now).entry
             else { continue }
+            guard hits.count < query.limit ?? .max else {
+                summary.limitReached = true
+                summary.cursor = hits.last.map { Base64URL.encoded($0.key.bytes) }
+                break
+            }
             hits.append(GrepHit(key: key, version: entry.version, matchingLines: 0))
         }
-        return GrepBatch(stream: 0, hits: HitList(hits), summary: GrepSummary())
+        return GrepBatch(stream: 0, hits: HitList(hits), summary: summary)
     }
 }
 
