@@ -6,6 +6,7 @@ all cores. With --old, a previous binary's client calls the same nodes in altern
 exit code is 1 if a call fails.
 """
 
+import collections
 import os
 import resource
 import statistics
@@ -24,11 +25,16 @@ INVALIDATION_GOAL_MILLISECONDS = 10
 TAG_GOAL = 1.5
 # The most CPU time that a hit of getOrCompute may take, as a multiple of a get's.
 COMPUTE_GOAL = 1.5
+# A call, its baseline, and the most CPU time that the nodes may spend on it for a single caller,
+# as a multiple of the baseline's.
+NODE_COSTS = [
+    ("tagged-hit", "get", 2.3), ("sliding-read", "get", 1.3), ("tagged-sliding-read", "get", None),
+    ("miss", "get-and-set", 3), ("tagged-miss", "get-and-set", None)]
 
 
 def measure(*arguments):
     """Runs the Swift program, and returns its figures in nanoseconds by name."""
-    output = require(PROGRAM, *arguments)
+    output = require(PROGRAM, *arguments, timeout=900)
     return {name: float(time) for name, time in map(str.split, output.splitlines())}
 
 
@@ -56,7 +62,7 @@ class Table:
         if is_met is not None:
             self.verdicts.append(is_met)
             verdict = " met" if is_met else " MISSED"
-        print(f"{name:<47}{result:>11}{baseline:>11}{factor:>10}{goal:>9}{verdict}", flush=True)
+        print(f"{name:<50}{result:>11}{baseline:>11}{factor:>10}{goal:>9}{verdict}", flush=True)
 
     def comparison(self, name, result, baseline, factor, goal=None):
         verdict = (f">={goal}", factor >= goal) if goal else ()
@@ -100,6 +106,23 @@ def compute(table, cluster):
               hit <= COMPUTE_GOAL * get)
 
 
+def node_cpu(table, cluster):
+    """Prints the medians of the rounds, and the median of their ratios."""
+    nodes = [f"{node.rpc}:{node.process.pid}" for node in cluster.members]
+    for callers in 1, 50:
+        rounds = collections.defaultdict(list)
+        for label, time in measure("node-cpu", callers, *nodes).items():
+            rounds[label.partition(".")[0]].append(time)
+        for call, baseline, goal in NODE_COSTS:
+            times = rounds[call], rounds[baseline]
+            factor = statistics.median(a / b for a, b in zip(*times))
+            verdict = (f"<={goal}", factor <= goal) if goal and callers == 1 else ()
+            table.row(
+                f"nodes' CPU, {callers} at once: {call}; {baseline}",
+                *(f"{statistics.median(each) / 1e3:.1f} µs" for each in times), f"{factor:.2f}",
+                *verdict)
+
+
 def rate(table, cluster, binaries, rounds):
     for test in "get", "set":
         samples = [[] for _ in binaries]
@@ -121,6 +144,8 @@ def main(options, stack, _):
         near_cache(table, cluster)
     if "compute" in options.only:
         compute(table, cluster)
+    if "node-cpu" in options.only:
+        node_cpu(table, cluster)
     if "rate" in options.only:
         rate(table, cluster, comparison.builds(options).values(), options.rounds)
     stack.close()
@@ -132,6 +157,6 @@ def main(options, stack, _):
 
 if __name__ == "__main__":
     parser = comparison.argument_parser(__doc__, has_old=True, rounds=7)
-    parts = ["near-cache", "compute", "rate", "embedded"]
+    parts = ["near-cache", "compute", "node-cpu", "rate", "embedded"]
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
     comparison.run(parser.parse_args(), main)

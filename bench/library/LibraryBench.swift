@@ -17,6 +17,9 @@ enum LibraryBench {
     static func main() async throws {
         let arguments = CommandLine.arguments.dropFirst()
         if arguments.first == "soak" { return try await SoakApplication.run() }
+        if arguments.first == "node-cpu" {
+            return try await NodeCostBench(Array(arguments.dropFirst())).measure()
+        }
         let seeds = try arguments.dropFirst().map { port in
             guard let port = UInt16(port) else { throw Failure("\(port) is not a port") }
             return GrepvineAddress(host: "127.0.0.1", port: port)
@@ -30,7 +33,7 @@ enum LibraryBench {
         default:
             throw Failure(
                 "expected `hit PORT…`, `invalidation PORT…`, `compute PORT…`, `embedded`,"
-                    + " `tags` or `soak`")
+                    + " `node-cpu CALLERS PORT:PID…`, `tags` or `soak`")
         }
     }
 
