@@ -132,12 +132,12 @@ struct DocumentScanner {
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
         pathCost = isCostly ? Self.pollInterval / 4 : 0
         elementPrefilter = matcher.elementPrefilter
-        usesScreen = !ignoresValues && !target.isListing && TagView(task.query) == nil
+        usesScreen = !ignoresValues && !target.isListing && task.query.effectiveTagView == nil
         reportsUnrecognized = matcher.reported.contains(.unrecognized)
         sparesUnread = task.query.sparesUnread
         isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
-        locator.tagReader = TagView(task.query).map(TagViewReader.init)
+        locator.tagReader = task.query.effectiveTagView.map(TagViewReader.init)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         let output = task.query.output
         countsLines = requiresMatchingLine || isText && output != .keysWithoutMatch

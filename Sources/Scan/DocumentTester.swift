@@ -41,7 +41,7 @@ package struct DocumentTester {
             var search = CollectionSearch(reader, query, at: test.now, isExcerpt: test.isExcerpt)
             _ = search.run(&matcher, &locator, candidates: nil, into: &hits)
         } else {
-            let viewed = test.bytes.withUnsafeBytes { TagView(query)?.bytes(of: $0) }
+            let viewed = test.bytes.withUnsafeBytes { query.effectiveTagView?.bytes(of: $0) }
             test.key.withUnsafeBytes { key in
                 (viewed ?? test.bytes).withUnsafeBytes {
                     _ = matcher.search(value: $0, key: key, version: .zero, after: nil, into: &hits)

@@ -51,7 +51,7 @@ struct MatchIterator {
         // its chunks have the strings of a JSON path.
         let needsRoots = !task.query.requiresMatchingLine && task.hasCollections
         // The trigrams are those of the stored bytes.
-        plan = needsRoots || TagView(task.query) != nil ? nil : try TrigramPlan(task.query)
+        plan = needsRoots || task.query.effectiveTagView != nil ? nil : try TrigramPlan(task.query)
         scansInLogOrder = task.query.scope != nil && task.maxBytes != nil
         order = scanner.order
         for (number, segment) in task.snapshot.enumerated().reversed() {

@@ -106,8 +106,14 @@ struct TaggedSearchTests {
             let changes: [(inout GrepQuery) -> Void] = [
                 { $0.filter.excluded = ["cat"] }, { $0.filter.required = ["cat"] },
                 { $0.filter.jsonPath = "$[0] == 'dog'" }, { $0.fields = ["$.*"] },
-                { ($0.pattern, $0.options.inverted) = ("cat", true) },
-                { ($0.pattern, $0.output) = ("cat", .keysWithoutMatch) },
+                {
+                    $0.pattern = "cat"
+                    $0.options.inverted = true
+                },
+                {
+                    $0.pattern = "cat"
+                    $0.output = .keysWithoutMatch
+                },
             ]
             for change in changes {
                 var query = GrepQuery("")

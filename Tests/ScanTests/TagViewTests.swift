@@ -7,7 +7,7 @@ import Testing
 @Suite("Views of values with tags")
 struct TagViewTests {
     private static let member =
-        #""$grepvine":"<#>\t\#(String(repeating: "!", count: 32))cat\u0022s""#
+        #""$grepvine":"<#>\t\#(String(repeating: "%", count: 32))cat\u0022s""#
 
     /// Returns a value in one of the three forms, as written and as stored.
     private static func value(_ number: Int) -> (own: String, stored: String) {
@@ -33,7 +33,7 @@ struct TagViewTests {
             throws -> [[GrepHit.Line]]
         {
             var query = GrepQuery(pattern)
-            query.filter.globs = view.map { [$0.rawValue] } ?? []
+            query.tagView = view
             return try SearchFixture.run(query, fixture.snapshot(withIndex: withIndex)).hits
                 .map(\.lines)
         }
@@ -44,7 +44,25 @@ struct TagViewTests {
                 #expect(expected.isEmpty == (pattern == "cat"))
             }
             #expect(try lines(#"^cat"s$"#, tagged, .names, withIndex: withIndex).count == 90)
-            #expect(try lines("lamp|!", tagged, .names, withIndex: withIndex).isEmpty)
+            #expect(try lines("lamp|%", tagged, .names, withIndex: withIndex).isEmpty)
         }
+    }
+
+    @Test("a deletion with a negation selects no value for what its header lacks")
+    func negatedChange() throws {
+        let fixture = SearchFixture()
+        for number in 0..<3 {
+            fixture.set(GrepvineKey("\(number)"), Array(Self.value(number).stored.utf8))
+        }
+        var inverted = GrepQuery("lamp")
+        inverted.options.inverted = true
+        var path = GrepQuery("")
+        path.filter.jsonPath = "$[0] != 'lamp'"
+        let keys = try [inverted, path].map {
+            let query = GrepJob($0, .delete).searchQuery
+            let hits = try SearchFixture.run(query, fixture.snapshot(withIndex: false)).hits
+            return hits.filter { $0.matchingLines > 0 }.map(\.key)
+        }
+        #expect(keys == [[], ["0"]])
     }
 }

@@ -21,10 +21,6 @@ struct TagSet: Hashable, Sendable {
     func union(_ other: TagSet) -> TagSet { TagSet(keys: Set(keys + other.keys)) }
 
     var isEmpty: Bool { keys.isEmpty }
-
-    private static let prefixLength = TagKey.named("").bytes.count
-
-    static func name(of tag: GrepvineKey) -> ArraySlice<UInt8> { tag.bytes[prefixLength...] }
 }
 
 extension KeyOperations {

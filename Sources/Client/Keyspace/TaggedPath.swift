@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// The translation of a JSON path for a stored document that has a `TagHeader`, so that the path
 /// selects the same values as it would without the header.
 enum TaggedPath {

@@ -82,7 +82,9 @@ final class CheckedSearch {
         guard room > 0, end.limitReached, end.coversAllPartitions, end.cursor != nil,
             isEmpty || !isLimitedByBytes
         else {
-            if query.hasView { counted.cursor = end.cursor.map { GrepQuery.viewCursorPrefix + $0 } }
+            if query.tagView != nil {
+                counted.cursor = end.cursor.map { GrepQuery.viewCursorPrefix + $0 }
+            }
             summary = counted
             return
         }

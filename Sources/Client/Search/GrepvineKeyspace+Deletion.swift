@@ -135,7 +135,7 @@ extension KeyOperations {
         let viewed = try await searcher.hidingTags(query)
         var deletion = GrepDeletion(try await client.runDeletion(viewed, timeout: timeout))
         // A name has no members, and what it lacks is no reason to delete a value.
-        guard viewed.hasView, !query.pattern.isEmpty, !query.options.inverted,
+        guard viewed.tagView != nil, !query.pattern.isEmpty, !query.options.inverted,
             query.output != .keysWithoutMatch, query.filter.jsonPath == nil,
             query.filter.excluded.isEmpty
         else { return deletion }

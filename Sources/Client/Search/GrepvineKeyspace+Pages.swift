@@ -94,8 +94,7 @@ extension GrepvineKeyspace {
         var listingSize = 2 * min(max(limit, 128), 25_000)
         let order = NumericOrder(maxGlobs: GrepFilter.maxGlobs - viewed.filter.globs.count) {
             var search = viewed
-            // The view stays the last glob.
-            search.filter.globs.insert(contentsOf: $0, at: query.filter.globs.count)
+            search.filter.globs += $0
             search.limit = $1 ? nil : listingSize
             search.maxReplyBytes = HitListing.maxPageBytes
             var pager = KeyPager(search)

@@ -72,27 +72,18 @@ extension KeyOperations {
 }
 
 extension GrepQuery {
-    /// What the nodes search of a value with tags. The raw value is a glob that excludes no key.
-    enum TagView: String {
-        case value = "![]value"
-        case names = "![]tags"
-    }
-
     /// Begins the cursor of a query with a view. A node's cursor has no dot, and is valid only for
     /// the query that it was given.
     static let viewCursorPrefix = "t."
 
     /// Returns the query with a view, unless it reads no values or continues a search without one.
-    /// A view takes the trigram index out of use.
     func viewing(_ view: TagView) -> GrepQuery {
         guard readsValues, cursor?.hasPrefix(Self.viewCursorPrefix) != false else { return self }
         var query = self
-        query.filter.globs.append(view.rawValue)
+        query.tagView = view
         query.cursor = cursor.map { String($0.dropFirst(Self.viewCursorPrefix.count)) }
         return query
     }
-
-    var hasView: Bool { filter.globs.last.flatMap(TagView.init(rawValue:)) != nil }
 
     /// Whether the results depend on the bytes of values, which those of a listing do not.
     fileprivate var readsValues: Bool {

@@ -171,6 +171,9 @@ public struct GrepQuery: Hashable, Sendable {
     /// The level of the search; nil for the cluster's read consistency. With `quorum`, a partition
     /// of which no majority can be reached makes the result incomplete.
     package var consistency: Consistency?
+    /// What is searched of a value with tags; nil for its stored bytes. The trigram index is that of
+    /// the stored bytes, so a search with a view does not use it.
+    package var tagView: TagView?
     /// The partitions to search; nil for all.
     package var partitions: PartitionSet?
     /// The limits of the user who sent the query; nil if there are none.
@@ -216,13 +219,23 @@ extension GrepQuery {
         (0, \.options.isLiteral), (1, \.options.ignoresCase), (2, \.options.wholeWords),
         (3, \.options.inverted), (4, \.options.endsLinesWithCRLF), (5, \.options.searchesAllOwners),
         (8, \.renewsTimeout), (9, \.options.decodesMatches), (10, \.options.isForChange),
-        (11, \.isAtOne),
+        (11, \.isAtOne), (15, \.viewsValue), (16, \.viewsNames),
     ]
 
     /// Whether the query names ONE. `GrepField.consistency` says only whether it names QUORUM.
     private var isAtOne: Bool {
         get { consistency == .one }
         set { if newValue { consistency = .one } }
+    }
+
+    private var viewsValue: Bool {
+        get { tagView == .value }
+        set { if newValue { tagView = .value } }
+    }
+
+    private var viewsNames: Bool {
+        get { tagView == .names }
+        set { if newValue { tagView = .names } }
     }
 
     /// Maximum length of a cursor in characters: the longest key plus the other fields, in Base64.

@@ -1,13 +1,11 @@
-import GrepvineDistCore
-
 /// The tags that a stored value carries in its own bytes (docs/internals/file-formats.md), so that
 /// no copy of the value can lose them.
 ///
 /// The header is a JSON member. Its numbers are written in punctuation, so that a search for a word
 /// or a number can match only the names.
-struct TagHeader: Hashable, Sendable {
+package struct TagHeader: Hashable, Sendable {
     /// Where the header is.
-    enum Form: Hashable, Sendable {
+    package enum Form: Hashable, Sendable {
         /// It is the first member of the value, which is a JSON object.
         case member
         /// It is the first member of an object whose other member is the value, which is other JSON.
@@ -17,16 +15,16 @@ struct TagHeader: Hashable, Sendable {
     }
 
     /// The generation of each tag from before the value was computed.
-    var generations: Generations = [:]
+    package var generations: [GrepvineKey: GrepvineVersion]
     /// How long the record outlives the value, as a fallback for `getOrCompute`.
-    var grace = Duration.zero
+    package var grace: Duration
 
     /// The start of the member's string.
-    static let signature = "<#>"
+    package static let signature = "<#>"
     /// The start of the member, which every value with a header contains.
-    static let marker = "\"$grepvine\":\"" + signature
+    package static let marker = "\"$grepvine\":\"" + signature
     /// The name of a wrapper's other member.
-    static let wrappedName = "$grepvine:"
+    package static let wrappedName = "$grepvine:"
 
     private static let objectStart = Array(("{" + marker).utf8)
     private static let wrappedStart = Array(",\"\(wrappedName)\":".utf8)
@@ -38,23 +36,32 @@ struct TagHeader: Hashable, Sendable {
     private static let backslash = UInt8(ascii: "\\")
     private static let closingBrace = UInt8(ascii: "}")
 
-    var isEmpty: Bool { generations.isEmpty && grace == .zero }
+    package init(generations: [GrepvineKey: GrepvineVersion] = [:], grace: Duration = .zero) {
+        self.generations = generations
+        self.grace = grace
+    }
+
+    package var isEmpty: Bool { generations.isEmpty && grace == .zero }
 
     /// Whether stored bytes may have a header.
-    static func isPresent(in bytes: [UInt8]) -> Bool {
-        bytes.starts(with: objectStart)
+    package static func isPresent(in bytes: [UInt8]) -> Bool {
+        unsafe bytes.withUnsafeBytes { unsafe isPresent(in: $0) }
+    }
+
+    package static func isPresent(in bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe bytes.starts(with: objectStart)
             || bytes.last == lineEnd.last && bytes.suffix(lineEnd.count).elementsEqual(lineEnd)
     }
 
     /// Returns the bytes to store for a value. An empty header is left out, unless a reader would
     /// take a part of the value for one.
-    func attached(to value: [UInt8], _ type: GrepvineContentType) -> [UInt8] {
+    package func attached(to value: [UInt8], _ type: GrepvineContentType) -> [UInt8] {
         guard !isEmpty || Self.isPresent(in: value) else { return value }
         return Self.attach(text, to: value, type)
     }
 
     /// Returns the bytes of a value that is a miss for every keyspace.
-    static func unusable(_ value: [UInt8], _ type: GrepvineContentType) -> [UInt8] {
+    package static func unusable(_ value: [UInt8], _ type: GrepvineContentType) -> [UInt8] {
         attach([digits[0]], to: value, type)
     }
 
@@ -76,14 +83,14 @@ struct TagHeader: Hashable, Sendable {
     }
 
     /// The parts of stored bytes that have a header.
-    struct Layout {
-        let form: Form
+    package struct Layout {
+        package let form: Form
         /// The member's string after the signature.
         fileprivate let text: Range<Int>
         /// The bytes that are not the value's.
-        let ranges: [Range<Int>]
+        private let ranges: [Range<Int>]
 
-        init?(_ bytes: [UInt8]) {
+        package init?(_ bytes: [UInt8]) {
             guard isPresent(in: bytes) else { return nil }
             guard bytes.starts(with: objectStart) else {
                 let end = bytes.count - lineEnd.count
@@ -108,15 +115,16 @@ struct TagHeader: Hashable, Sendable {
         }
 
         /// Removes the header from the bytes, and returns it. Returns nil if it is damaged.
-        func detach(from bytes: inout [UInt8]) -> TagHeader? {
+        package func detach(from bytes: inout [UInt8]) -> TagHeader? {
             let header = TagHeader(text: bytes[text])
-            for range in ranges.reversed() { bytes.removeSubrange(range) }
+            remove(from: &bytes)
             return header
         }
-    }
 
-    /// Returns the parts of stored bytes that are not the value's.
-    static func ranges(in bytes: [UInt8]) -> [Range<Int>] { Layout(bytes)?.ranges ?? [] }
+        fileprivate func remove(from bytes: inout [UInt8]) {
+            for range in ranges.reversed() { bytes.removeSubrange(range) }
+        }
+    }
 }
 
 /// The member's string: the grace in milliseconds, and a tab, a generation and a name for each tag.
@@ -126,7 +134,7 @@ extension TagHeader {
         for (key, generation) in generations.sorted(by: { $0.key < $1.key }) {
             text += Self.separator
             text += Self.encoded(generation.clock.rawValue) + Self.encoded(generation.origin)
-            for byte in TagSet.name(of: key) {
+            for byte in key.bytes[TagKey.prefix.count...] {
                 if byte >= 0x20, byte != Self.quote, byte != Self.backslash {
                     text.append(byte)
                 } else {
@@ -138,6 +146,7 @@ extension TagHeader {
     }
 
     private init?(text: ArraySlice<UInt8>) {
+        self.init()
         var rest = text
         if !rest.isEmpty, !rest.starts(with: Self.separator) {
             guard let milliseconds = Self.number(from: &rest) else { return nil }
@@ -186,5 +195,27 @@ extension TagHeader {
             text = text.dropFirst(5)
         }
         return String(validating: name, as: UTF8.self)
+    }
+}
+
+/// What a search reads of a string that has a `TagHeader`, in place of the stored bytes.
+package enum TagView: Sendable {
+    /// The bytes that the application has written.
+    case value
+    /// The names of the tags, one on each line.
+    case names
+
+    /// Returns the bytes to search, or nil if the string has no header.
+    package func bytes(of stored: UnsafeRawBufferPointer) -> [UInt8]? {
+        guard unsafe TagHeader.isPresent(in: stored) else { return nil }
+        var bytes = unsafe Array(stored)
+        guard let layout = TagHeader.Layout(bytes) else { return nil }
+        guard self == .names else {
+            layout.remove(from: &bytes)
+            return bytes
+        }
+        let tags = layout.detach(from: &bytes)?.generations.keys.sorted() ?? []
+        let names = tags.map { $0.bytes[TagKey.prefix.count...] }
+        return Array(names.joined(separator: [UInt8(ascii: "\n")]))
     }
 }
