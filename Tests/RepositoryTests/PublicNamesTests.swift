@@ -27,7 +27,7 @@ struct PublicNamesTests {
     /// The public top-level names of the client's modules. Add one only if applications need it.
     private static let clientNames = """
         GrepCount GrepEvent GrepFilter GrepGrouping GrepHit GrepQuery GrepStream GrepSummary
-        GrepComparison GrepDeletion GrepSyntax GrepvinePage
+        GrepComparison GrepDeletion GrepSyntax GrepvinePage GrepvineEntryOptions GrepvineTestClock
         GrepvineAddress GrepvineClient GrepvineClientConfiguration GrepvineCredentials
         GrepvineError GrepvineSecretKey GrepvineTLSConfiguration withGrepvineClient
         GrepvineKeyspace GrepvineKeyspaceProtocol GrepvineBytesConvertible GrepvineComputePolicy
