@@ -54,7 +54,7 @@ extension KeyOperations {
         guard tags.isEmpty else {
             return try await operations.checkedEntry(of: key, tags, atLeast: atLeast)?.current
         }
-        guard let entry = try await operations.entry(of: key, atLeast: atLeast) else { return nil }
+        guard let entry = try await entry(of: key, atLeast: atLeast) else { return nil }
         return entry.needsNoCheck ? entry : try await operations.current([key: entry])[key]
     }
 

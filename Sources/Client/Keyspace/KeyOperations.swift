@@ -106,8 +106,9 @@ package struct KeyOperations: Sendable {
 
     @inline(__always)
     private func fetch(_ key: GrepvineKey, _ options: ReadOptions) async throws -> StoredEntry? {
+        let operations = started()
         let entry = try await client.perform(try readCall(key, options))
-        return try await reassembled(entry, of: key, options.level)
+        return try await operations.reassembled(entry, of: key, options.level)
     }
 
     /// Whether a read goes through the near cache.
