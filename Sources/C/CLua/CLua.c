@@ -24,7 +24,8 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
     size_t available = lua->used < lua->limit ? lua->limit - lua->used : 0;
     if (size > old_size && size - old_size > available) {
         lua->is_tainted = 1;
-        return NULL;
+        if (!lua->decoding) return NULL;
+        grepvine_lua_end_decoding(lua->decoding);
     }
     void *new = realloc(old, size);
     if (new) lua->used = lua->used - old_size + size;
@@ -287,6 +288,7 @@ static int prepare(lua_State *state) {
     lua_call(state, 0, 1);
     lua_getfield(state, -1, "encode");
     add(state, "encode", encode);
+    grepvine_lua_guard_json(state);
     // Remove the functions that would let a script raise cjson's depth and length limits.
     static const char *const bounds[] = {
         "new", "encode_max_depth", "decode_max_depth", "encode_sparse_array", NULL};

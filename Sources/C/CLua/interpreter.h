@@ -23,6 +23,8 @@ struct grepvine_lua {
     int proxy_count;
     // Whether a run has changed shared state or reached a limit, so that no other run may follow.
     int is_tainted;
+    // The input of the running `cjson.decode`, or null.
+    struct json_input *decoding;
 };
 
 static inline grepvine_lua *owner(lua_State *state) {
@@ -52,6 +54,12 @@ void grepvine_lua_isolate(lua_State *state);
 
 // Returns 1 if no script has stored anything in a proxy itself, as `table.insert` would.
 int grepvine_lua_proxies_are_empty(lua_State *state);
+
+// Guards the decoder and the buffer of cjson, which is on top of the stack.
+void grepvine_lua_guard_json(lua_State *state);
+
+// Makes the running `cjson.decode` end at its next token.
+void grepvine_lua_end_decoding(struct json_input *input);
 
 // Registers the `bit` and `struct` libraries as globals.
 void grepvine_lua_open_numbers(lua_State *state);

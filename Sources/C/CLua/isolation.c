@@ -107,8 +107,7 @@ static void guard_access(lua_State *state) {
     lua_setfield(state, -2, "pairs");
     lua_getfield(state, -1, "cjson");
     static const char *const settings[] = {
-        "encode_number_precision", "encode_keep_buffer", "encode_invalid_numbers",
-        "decode_invalid_numbers", NULL};
+        "encode_number_precision", "encode_invalid_numbers", "decode_invalid_numbers", NULL};
     for (const char *const *name = settings; *name; name++)
         grepvine_lua_guard(state, *name, configure);
     lua_pop(state, 2);
