@@ -241,6 +241,7 @@ extension HTTPCall {
         // Without chunked encoding, only closing the connection can mark the end of a stream.
         keepsAlive = canKeepAlive && (length != nil || request.acceptsChunkedEncoding)
         var headers = headers + HTTPHeader.common(requestID: id, policy: contentSecurityPolicy)
+        headers.append(.date(node.now.wall))
         if keepsAlive, !request.acceptsChunkedEncoding {
             headers.append(HTTPHeader("connection", "keep-alive"))
         }

@@ -198,7 +198,8 @@ package final class HTTPSession {
         let body = problem.document(requestID: id)
         output.appendHTTPHead(
             status: problem.status,
-            headers: problem.responseHeaders + HTTPHeader.common(requestID: id),
+            headers: problem.responseHeaders + HTTPHeader.common(requestID: id)
+                + [HTTPHeader.date(node.now.wall)],
             bodyLength: body.count, keepsAlive: false)
         output.append(body)
         var record = HTTPRequestRecord(id: id, status: problem.status, address: origin.address)

@@ -22,9 +22,9 @@ from harness import BINARY, HOST, TIMEOUT, free_port, installing, require
 
 VERSION = importlib.metadata.version("mcp")
 RELEASE = tuple(map(int, VERSION.split(".")[:2]))
-# One earlier release of the client for each earlier revision of the protocol.
+# One earlier release of the client for each earlier revision, and the revision that it gets.
 REVISIONS = {
-    "1.2.0": "2024-11-05", "1.9.4": "2025-03-26", "1.12.4": "2025-06-18", "1.30.0": "2025-11-25"}
+    "1.2.0": "2024-11-05", "1.9.4": "2024-11-05", "1.12.4": "2025-06-18", "1.30.0": "2025-11-25"}
 pytestmark = pytest.mark.anyio
 
 

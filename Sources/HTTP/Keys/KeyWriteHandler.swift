@@ -16,6 +16,9 @@ struct KeyWriteHandler: HTTPHandler {
     private var expiration = GrepvineExpiration.never
     /// Whether an edit is reading the old value, whose type decides how the new one is checked.
     private var isReading = false
+    /// Whether a schema has changed the body. An entity tag would then tell the sender that its
+    /// copy is current (RFC 9110 §9.3.4).
+    private var isBodyChanged = false
 
     static let patchType = "application/merge-patch+json"
 
@@ -78,7 +81,10 @@ struct KeyWriteHandler: HTTPHandler {
             rule: (rules.ttl(for: key.bytes), rules.schema(for: key.bytes)))
         var value = call.body
         do throws(SchemaViolation) {
-            value = try plan.check(value) ?? value
+            if let changed = try plan.check(value) {
+                isBodyChanged = changed != value
+                value = changed
+            }
         } catch {
             throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
         }
@@ -113,7 +119,8 @@ struct KeyWriteHandler: HTTPHandler {
             guard existed else { throw request.notFound(headers) }
             return call.respond(204, headers: headers, &output)
         }
-        headers += [.entityTag(version)] + request.missingReplicas(call.node)
+        if !isBodyChanged { headers.append(.entityTag(version)) }
+        headers += request.missingReplicas(call.node)
         if case .after(let time) = expiration { headers.append(.timeToLive(time)) }
         call.respond(existed ? 204 : 201, headers: headers, &output)
     }

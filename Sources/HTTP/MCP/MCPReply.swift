@@ -34,7 +34,8 @@ package struct MCPReply: Sendable {
     private mutating func write(_ id: JSONValue, _ outcome: (inout JSONWriter) -> Void) {
         JSONWriter.appendLine(to: &line) { json in
             json.member("jsonrpc", "2.0")
-            json.member("id", json: id)
+            // Unlike JSON-RPC, MCP leaves out an ID that could not be read.
+            if id != .null { json.member("id", json: id) }
             outcome(&json)
         }
     }

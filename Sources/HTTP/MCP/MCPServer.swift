@@ -13,8 +13,9 @@ package struct MCPServer: Sendable {
         case ignore
     }
 
-    /// The revisions that begin with `initialize`, the newest first.
-    static let handshakeRevisions = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"]
+    /// The revisions that begin with `initialize`, the newest first. 2025-03-26 is not among them,
+    /// because it alone requires batches.
+    static let handshakeRevisions = ["2025-11-25", "2025-06-18", "2024-11-05"]
     static let revisions = ["2026-07-28"] + handshakeRevisions
 
     private let allowsWrites: Bool
@@ -79,7 +80,8 @@ package struct MCPServer: Sendable {
 
     private func initialize(_ offered: String, _ json: inout JSONWriter) {
         let known = Self.handshakeRevisions
-        json.member("protocolVersion", known.contains(offered) ? offered : known[0])
+        // Revisions are dates, and a client can know only those up to its own.
+        json.member("protocolVersion", known.first { $0 <= offered } ?? known[0])
         describe(&json)
         json.object("serverInfo", Self.identify)
     }

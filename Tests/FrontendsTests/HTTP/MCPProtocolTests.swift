@@ -69,6 +69,20 @@ struct MCPProtocolTests {
         #expect(http.get("/metrics").lines.contains(sample))
     }
 
+    @Test("a client of the revision that requires batches is offered the one before it")
+    func revisionWithBatches() throws {
+        let (_, reply) = try post(
+            #"{"jsonrpc":"2.0","id":0,"method":"initialize","#
+                + #""params":{"protocolVersion":"2025-03-26"}}"#)
+        #expect(reply["result"]?["protocolVersion"] == .text("2024-11-05"))
+    }
+
+    @Test("an error has no ID if that of its request cannot be read", arguments: ["{", "[]"])
+    func errorWithoutID(body: String) throws {
+        let reply = try #require(http.call("POST /mcp", TestMCPResult.json, body: body).body)
+        #expect(reply.hasPrefix(#"{"jsonrpc":"2.0","error":{"#))
+    }
+
     @Test("a violation of the protocol gets its JSON-RPC code and its status")
     func violations() throws {
         let call = Self.request("tools/call")
