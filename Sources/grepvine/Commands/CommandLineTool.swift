@@ -52,8 +52,8 @@ enum CommandLineTool {
         try parser.parse()
         try checkArity(command, parser.arguments)
         var values = parser.values
-        let ignored = try OpenTelemetryEnvironment(variables: console.variables).apply(to: &values)
-        let notices = values.warnings + (ignored.map { [$0] } ?? [])
+        let ignored = OpenTelemetryEnvironment(console: console).apply(to: &values)
+        let notices = values.warnings + ignored
         for notice in notices { console.warn(notice) }
         func parts(of settings: Setting...) -> [RawArgument] {
             settings.flatMap { values.input(of: $0).parts }

@@ -40,8 +40,10 @@ extension Setting {
         "PEM file of the certificate authorities to trust for an https endpoint. Default: "
             + "those of the system.")
     static let traceTimeout = Flag<Duration>(
-        key: "trace.timeout", .duration(.milliseconds(10)...(.seconds(300))), default: .text("10s"),
-        .tracing, for: nodes, "Maximum time for one request to the endpoint.")
+        key: "trace.timeout",
+        .duration(.milliseconds(10)...(.seconds(TraceExportSettings.maxTimeoutSeconds))),
+        default: .text("10s"), .tracing, for: nodes, "Maximum time for one request to the endpoint."
+    )
     static let traceCompression = Flag<TraceCompression>(
         key: "trace.compression", .choice(of: TraceCompression.self), default: .text("none"),
         .tracing,

@@ -1,40 +1,55 @@
 import GrepvineTools
 
 /// Reads OpenTelemetry's standard environment variables into the trace settings that no other
-/// source has set.
+/// source has set. Platforms give them to all programs, so an unusable one is only a warning.
 struct OpenTelemetryEnvironment {
-    let variables: [String: RawArgument]
+    let console: Console
 
-    /// Applies the variables, and returns a notice if it ignores an endpoint. Without an endpoint
+    /// Applies the variables, and returns a notice for each that it ignores. Without an endpoint
     /// the others are not read, because they may be meant for another program.
-    func apply(to values: inout ResolvedSettings) throws(CommandError) -> String? {
-        guard values.accepts(.traceEndpoint), !isDisabled else { return nil }
+    func apply(to values: inout ResolvedSettings) -> [String] {
+        guard values.accepts(.traceEndpoint), !isDisabled else { return [] }
+        var notices: [String] = []
         func set(
             _ setting: Setting, _ variable: (name: String, text: String)?,
             _ convert: (String) -> String = { $0 }
-        ) throws(CommandError) {
+        ) {
             guard let variable, !values.isSet(setting) else { return }
-            try values.set(
-                setting, to: RawArgument(convert(variable.text)), from: .environment(variable.name))
+            var changed = values
+            do throws(CommandError) {
+                let argument = RawArgument(convert(variable.text))
+                try changed.set(setting, to: argument, from: .environment(variable.name))
+                try TraceExportSettings.check(setting, in: changed, console)
+                values = changed
+            } catch {
+                notices.append("\(error.message); the variable is ignored")
+            }
         }
         if !values.isSet(.traceEndpoint) {
-            guard let endpoint = exporterVariable("ENDPOINT") else { return nil }
+            guard let endpoint = exporterVariable("ENDPOINT") else { return [] }
             if let transport = exporterVariable("PROTOCOL"), transport.text.lowercased() == "grpc" {
-                return "\(endpoint.name) is ignored, because \(transport.name) is grpc; set"
-                    + " --trace-endpoint to the collector's OTLP/HTTP port to export traces"
+                return [
+                    "\(endpoint.name) is ignored, because \(transport.name) is grpc; set"
+                        + " --trace-endpoint to the collector's OTLP/HTTP port to export traces"
+                ]
             }
-            try set(.traceEndpoint, endpoint) { url in
+            set(.traceEndpoint, endpoint) { url in
                 guard endpoint.name == "OTEL_EXPORTER_OTLP_ENDPOINT" else { return url }
                 return url + (url.last == "/" ? "v1/traces" : "/v1/traces")
             }
+            guard values.isSet(.traceEndpoint) else { return notices }
         }
-        try set(.traceService, variable("OTEL_SERVICE_NAME"))
-        try set(.traceAttributes, variable("OTEL_RESOURCE_ATTRIBUTES"))
-        try set(.traceHeaders, exporterVariable("HEADERS"))
-        try set(.traceCA, exporterVariable("CERTIFICATE"))
-        try set(.traceTimeout, exporterVariable("TIMEOUT")) { Int($0) == nil ? $0 : $0 + "ms" }
-        try set(.traceCompression, exporterVariable("COMPRESSION"))
-        return nil
+        set(.traceService, variable("OTEL_SERVICE_NAME"))
+        set(.traceAttributes, variable("OTEL_RESOURCE_ATTRIBUTES"))
+        set(.traceHeaders, exporterVariable("HEADERS"))
+        set(.traceCA, exporterVariable("CERTIFICATE"))
+        set(.traceTimeout, exporterVariable("TIMEOUT")) { text in
+            guard let milliseconds = Int(text) else { return text }
+            // 0 means no limit, and the longest timeout comes closest.
+            return milliseconds == 0 ? "\(TraceExportSettings.maxTimeoutSeconds)s" : text + "ms"
+        }
+        set(.traceCompression, exporterVariable("COMPRESSION")) { $0.lowercased() }
+        return notices
     }
 
     private var isDisabled: Bool {
@@ -49,6 +64,6 @@ struct OpenTelemetryEnvironment {
     }
 
     private func variable(_ name: String) -> (name: String, text: String)? {
-        variables[name].map(\.description.trimmed).flatMap { $0.isEmpty ? nil : (name, $0) }
+        console.variables[name].map(\.description.trimmed).flatMap { $0.isEmpty ? nil : (name, $0) }
     }
 }

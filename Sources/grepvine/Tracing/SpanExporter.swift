@@ -142,6 +142,14 @@ extension SpanExporter {
         throws(CommandError) -> SpanExporter?
     {
         guard let settings = try TraceExportSettings(values, console) else { return nil }
-        return try SpanExporter(settings, log: LogWriter(values, name: name))
+        do throws(CommandError) {
+            return try SpanExporter(settings, log: LogWriter(values, name: name))
+        } catch {
+            let source = values.source(of: .traceEndpoint)
+            guard case .environment? = values.origin(of: .traceEndpoint), source.hasPrefix("OTEL_")
+            else { throw error }
+            console.warn("\(source) is ignored: \(error.message)")
+            return nil
+        }
     }
 }

@@ -14,6 +14,9 @@ struct TraceExportSettings: Sendable {
         "content-type", "content-length", "content-encoding", "transfer-encoding", "expect",
     ]
 
+    /// The upper end of the range of `--trace-timeout`.
+    static let maxTimeoutSeconds = 300
+
     let url: String
     /// Whether the endpoint is on this machine, so that no proxy is used.
     let isLoopback: Bool
@@ -40,7 +43,29 @@ struct TraceExportSettings: Sendable {
             resource["service.name"] = values[.traceService]
         }
         self.resource = resource
-        guard let caFile else { return }
+        try Self.checkAuthority(values, console)
+    }
+
+    /// Throws if the value of one setting is unusable, whatever the others are.
+    static func check(_ setting: Setting, in values: ResolvedSettings, _ console: Console)
+        throws(CommandError)
+    {
+        if setting == .traceEndpoint {
+            _ = try parse(values[.traceEndpoint] ?? "", source: values.source(of: setting))
+        } else if setting == .traceAttributes {
+            _ = try pairs(.traceAttributes, values)
+        } else if setting == .traceHeaders {
+            _ = try listedHeaders(values)
+        } else if setting == .traceCA {
+            try checkAuthority(values, console)
+        }
+    }
+
+    private static func checkAuthority(_ values: ResolvedSettings, _ console: Console)
+        throws(CommandError)
+    {
+        guard let caFile = values[.traceCA] else { return }
+        let url = (values[.traceEndpoint] ?? "").lowercased()
         let source = values.source(of: .traceCA)
         try require(
             url.hasPrefix("https:"), "\(source): a certificate authority needs an https endpoint")
@@ -79,10 +104,7 @@ struct TraceExportSettings: Sendable {
     private static func headers(_ values: ResolvedSettings, _ console: Console)
         throws(CommandError) -> [Pair]
     {
-        var headers = try pairs(.traceHeaders, values)
-        for (index, header) in headers.enumerated() {
-            try check(header, source: "\(values.source(of: .traceHeaders)): item \(index + 1)")
-        }
+        var headers = try listedHeaders(values)
         guard let path = values[.traceHeadersFile] else { return headers }
         let text = try console.readText(path, limit: Console.maxSettingsFileSize)
         for (index, bytes) in TextDecoder.lines(of: text).enumerated() {
@@ -95,6 +117,14 @@ struct TraceExportSettings: Sendable {
             try check(header, source: source)
             headers.removeAll { $0.name.lowercased() == header.name.lowercased() }
             headers.append(header)
+        }
+        return headers
+    }
+
+    private static func listedHeaders(_ values: ResolvedSettings) throws(CommandError) -> [Pair] {
+        let headers = try pairs(.traceHeaders, values)
+        for (index, header) in headers.enumerated() {
+            try check(header, source: "\(values.source(of: .traceHeaders)): item \(index + 1)")
         }
         return headers
     }
