@@ -122,7 +122,7 @@ public final class GrepvineServer: @unchecked Sendable {
     var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
     var peerSessionCount = 0
     var nextPeriodicTasks = Instant.start
-    /// When to resume accepting connections after running out of file descriptors.
+    /// When to resume accepting connections after a shortage.
     var acceptResumeTime: Instant?
     var nextLinkDeadline = Instant.distantFuture
     /// The deadline for graceful shutdown; nil until shutdown begins.
@@ -136,9 +136,13 @@ public final class GrepvineServer: @unchecked Sendable {
     var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package private(set) var failure: String?
-    /// Whether the node has stopped because its disk failed. Any other failure is permanent: the
-    /// node was removed from its cluster, another node has its identity, or records are lost.
-    package var isFailureTemporary: Bool { disk?.hasFailed == true && !hasLostRecords }
+    /// Whether the node has stopped because its disk failed or it could not create its threads. Any
+    /// other failure is permanent: the node was removed from its cluster, another node has its
+    /// identity, or records are lost.
+    package var isFailureTemporary: Bool {
+        lacksThreads || disk?.hasFailed == true && !hasLostRecords
+    }
+    private var lacksThreads = false
     private var hasLostRecords = false
     let lifecycle = ServerLifecycle()
     /// The earliest time at which the status is next sampled for `events`.
@@ -295,21 +299,48 @@ public final class GrepvineServer: @unchecked Sendable {
         }
     }
 
-    /// Runs the event loop on a new thread.
-    package func start() -> WorkerThread {
-        WorkerThread(configuration.node.name) { self.loop() }
+    /// Runs the event loop on a new thread, and then `completion`.
+    package func start(completion: @escaping @Sendable () -> Void = {}) throws(ThreadShortage)
+        -> WorkerThread
+    {
+        try WorkerThread.start(configuration.node.name) {
+            self.loop()
+            completion()
+        }
     }
 
     /// Runs the event loop on the calling thread until the node stops.
     package func loop() {
         _ = lifecycle.begin()
-        searchThread.start(name: configuration.node.name)
-        disk?.start(name: configuration.node.name)
-        coldReadThread?.start()
+        do {
+            try startWorkers()
+            serve()
+        } catch {
+            lacksThreads = true
+            halt(error.description)
+        }
+        servesRedisClients.store(false, ordering: .relaxed)
+        siblings = []
+        close()
+    }
+
+    private func startWorkers() throws(ThreadShortage) {
+        try searchThread.start(name: configuration.node.name)
+        try disk?.start(name: configuration.node.name)
+        try coldReadThread?.start()
         // Only the threads that start after this call inherit the short scheduler time slice.
         grepvine_shorten_time_slice()
-        indexThread.start()
-        prefaultThread.start()
+        try indexThread.start()
+        try prefaultThread.start()
+        try matchThread.start()
+        try credentialThread.start()
+        try decodeThread.start()
+        try compressionThread.start()
+        try transactionThread.start()
+        try freeThread.start()
+    }
+
+    private func serve() {
         logEvent(
             .info, "listening",
             [
@@ -321,9 +352,6 @@ public final class GrepvineServer: @unchecked Sendable {
         now = node.advanceClock(SystemClock.now())
         node.holdRequestsWhileConnecting()
         while !shouldExit { runIteration() }
-        servesRedisClients.store(false, ordering: .relaxed)
-        siblings = []
-        close()
     }
 
     func handleReadiness(_ readiness: PollEvent) {
@@ -438,10 +466,17 @@ extension GrepvineServer {
             ? .milliseconds(1) : hasWork ? .zero : due - now.instant
         let isLent = !inProcessSessions.isEmpty || transactionThread.isRunning
         if isLent { lendNodeIfAwaited() }
-        let count =
-            !isLent || hasWork || stopDeadline != nil
-            ? (try? poller.wait(timeout: timeout)) ?? 0
-            : pollLendingNode(until: due)
+        let count: Int
+        do throws(SocketError) {
+            if !isLent || hasWork || stopDeadline != nil {
+                count = try poller.wait(timeout: timeout)
+            } else {
+                count = try pollLendingNode(until: due)
+            }
+        } catch {
+            // The wait takes no resource, so its failure would last.
+            return halt("the event loop cannot wait for events: \(error.reason)")
+        }
         now = node.advanceClock(SystemClock.now())
         iteration += 1
         turns.begin(at: now.instant, coarseTime: SystemClock.coarseTime())
@@ -618,8 +653,7 @@ extension GrepvineServer {
         session.interest = [.read, .edgeTriggered]
         // Registering the socket again makes edge-triggered epoll report data that has already
         // arrived.
-        try? poller.modify(
-            session.connection.descriptor, token: session.id, interest: session.interest)
+        rearm(session)
     }
 
     /// Drops input during a lingering close. Many HTTP clients read only after their upload, so
@@ -850,7 +884,16 @@ extension GrepvineServer {
     /// Runs work that can block for seconds, such as a DNS lookup, on a separate thread, and then
     /// the command that it returns on the event loop. Returns false if no thread can be started.
     func detach(_ name: String, _ work: @escaping @Sendable () -> Command) -> Bool {
-        WorkerThread.detach(name) { [commands] in _ = commands.post(work()) }
+        if WorkerThread.detach(name, body: { [commands] in _ = commands.post(work()) }) {
+            return true
+        }
+        warn(ofShortage: ThreadShortage(name: name))
+        return false
+    }
+
+    /// Logs why something was refused or postponed that will be possible again.
+    func warn(ofShortage reason: any Error) {
+        node.context.warn("resource-shortage", ["reason": .text("\(reason)")])
     }
 
     private func resolveSeed(_ name: GrepvineAddress) {
@@ -1015,8 +1058,9 @@ package struct EventLoopReport: Hashable, Sendable {
 
 /// Startup warnings about likely configuration mistakes.
 extension GrepvineServer {
-    /// Warns if the node's name differs from its persisted one. For a node with seeds, also warns
-    /// about a name derived from the host name and about an unreachable address.
+    /// Warns if the node's name differs from its persisted one, or its host resolves to loopback.
+    /// For a node with seeds, also warns about a name derived from the host name and about an
+    /// unreachable address.
     private func warnAboutIdentity(isPersistedMember: Bool) {
         let known = node.context.topology?.members.first { $0.id == node.id }?.name
         if let known, known != configuration.node.name {
@@ -1025,6 +1069,14 @@ extension GrepvineServer {
                 ["name": .text(configuration.node.name), "persisted_name": .text(known)],
                 hint: "the data directory belongs to member \(known), so this node runs as that"
                     + " member; if that is wrong, stop it and use another directory")
+        }
+        let bound = listeners.rpc.local.address
+        if bound.isLoopback, !GrepvineAddress(host: configuration.listenHost, port: 0).isLoopback {
+            logEvent(
+                .warning, "listening-on-loopback",
+                ["listen": .text(configuration.listenHost), "address": .of(bound)],
+                hint: "this machine resolves the name to a loopback address, often in /etc/hosts;"
+                    + " use --listen 0.0.0.0 with --advertise, so that other machines can connect")
         }
         guard !configuration.node.seeds.isEmpty else { return }
         if configuration.node.isNamedByHost, !isPersistedMember {

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 package import GrepvineReplication
 
 /// Writes log events to a file descriptor, one per line, without blocking. If the reader falls
-/// behind, lines are dropped and a later line reports how many.
+/// behind or the disk is full, lines are dropped and a later line reports how many.
 ///
 /// A writer belongs to one thread. Several writers can share a descriptor without interleaving,
 /// because each line is a single write of at most `PIPE_BUF` bytes.
@@ -64,10 +64,9 @@ package struct LogWriter: Sendable {
         }
         if dropped > 0 {
             let warning = LogEvent(.warning, "log-lines-dropped", ["count": .integer(dropped)])
-            dropped = 0
-            emit(warning, at: time)
+            if emit(warning, at: time) { dropped = 0 }
         }
-        emit(event, at: time)
+        if !emit(event, at: time) { dropped += 1 }
     }
 
     /// False also if the reader has gone. A write would then raise SIGPIPE, which ends an
@@ -77,7 +76,8 @@ package struct LogWriter: Sendable {
         return poll(&entry, 1, 0) == 1 && entry.revents == Int16(POLLOUT)
     }
 
-    private func emit(_ event: LogEvent, at time: GrepvineTime) {
+    /// Returns whether the line was written.
+    private func emit(_ event: LogEvent, at time: GrepvineTime) -> Bool {
         let text =
             switch format {
             case .text: LogLineFormatter.text(event, node: node, at: time)
@@ -85,7 +85,6 @@ package struct LogWriter: Sendable {
                 LogLineFormatter.json(event, node: node, at: time, limit: Self.maxLineLength - 1)
             }
         let line = Array(text.prefix(Self.maxLineLength - 1)) + [UInt8(ascii: "\n")]
-        // A failed write is ignored, because there is nowhere to report it.
-        _ = line.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+        return line.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) } > 0
     }
 }

@@ -170,7 +170,7 @@ final class CertificateTests {
         let certificates = try #require(try DevCluster.certificates(values))
         defer { certificates.remove() }
         let servers = try DevCluster.servers(values, certificates: certificates)
-        let threads = servers.map { $0.start() }
+        let threads = try servers.map { try $0.start() }
         defer {
             for server in servers { server.stop() }
             for thread in threads { thread.join() }

@@ -18,7 +18,7 @@ final class SingleNodeFixture {
         configuration.node.name = "one"
         configure(&configuration)
         server = try GrepvineServer(configuration, log: LogWriter(node: "one", minimum: .error))
-        loop = server.start()
+        loop = try server.start()
     }
 
     deinit {

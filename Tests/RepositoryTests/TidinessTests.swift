@@ -26,9 +26,10 @@ struct TidinessTests {
     @Test("no joinable thread is discarded, because its stack would never be freed")
     func noDiscardedThreads() {
         let sources = Repository.files.filter {
-            $0.path.hasPrefix("Sources/") && $0.contains("WorkerThread(")
+            $0.path.hasPrefix("Sources/") && $0.contains("WorkerThread")
         }
-        let found = violations(in: sources) { $0.contains("_ = WorkerThread(") ? "discarded" : nil }
+        let discards = ["_ = WorkerThread(", "_ = try WorkerThread.start("]
+        let found = violations(in: sources) { line in discards.first(where: line.contains) }
         #expect(found == [])
     }
 

@@ -64,7 +64,7 @@ struct DiskWriterTests {
             #expect(disk.durableOutputEnd(of: session) == 0)
             #expect(disk.awaitsSync)
 
-            disk.start(name: "test")
+            try disk.start(name: "test")
             try waitUntil {
                 server.withDisk { $0.maintain(server.node, now: now) }
                 return session.isDirty
@@ -85,7 +85,7 @@ struct DiskWriterTests {
             session.connection.output.append([3] as [UInt8])
             #expect(disk.durableOutputEnd(of: session) == 2)
             disk.beginGroupCommit(server.node, now: now)
-            disk.start(name: "test")
+            try disk.start(name: "test")
             try waitUntil {
                 disk.maintain(server.node, now: now)
                 return session.durableEnd == 3
@@ -106,7 +106,7 @@ struct DiskWriterTests {
             disk.persist(
                 PersistedNodeState(id: disk.wal.owner, bootEpoch: 8), server.node, now: now)
             disk.beginGroupCommit(server.node, now: now)
-            disk.start(name: "test")
+            try disk.start(name: "test")
             // One write is that of the startup.
             try waitUntil {
                 disk.maintain(server.node, now: now)
@@ -129,7 +129,7 @@ struct DiskWriterTests {
         var now = server.now.instant
         disk.persist(PersistedNodeState(id: disk.wal.owner, bootEpoch: 7), server.node, now: now)
         disk.beginGroupCommit(server.node, now: now)
-        disk.start(name: "test")
+        try disk.start(name: "test")
         try waitUntil { disk.checkProgress(now: SystemClock.instant()) > Duration.zero }
 
         now = now + Duration.seconds(600)

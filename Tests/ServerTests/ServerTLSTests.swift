@@ -69,7 +69,7 @@ final class ServerTLSTests {
         -> GrepvineServer
     {
         let server = try make(change)
-        running.append((server, server.start()))
+        running.append((server, try server.start()))
         return server
     }
 

@@ -30,7 +30,7 @@ struct WriteAheadLogTests {
             let checkpoint = Checkpoint(owner: Self.owner, nextSerial: 2)
             #expect(thread.post(.sync([-1])))
             #expect(thread.post(.checkpoint(checkpoint, after: [], removing: [(1, nil)])))
-            thread.start(name: "test")
+            try thread.start(name: "test")
             thread.stop()
             #expect(try FileManager.default.contentsOfDirectory(atPath: directory) == [name])
         }
@@ -55,7 +55,7 @@ struct WriteAheadLogTests {
             #expect(thread.post(.checkpoint(checkpoint, after: [], removing: [(1, nil)])))
             checkpoint.nextSerial = 3
             if isRetried { #expect(thread.post(.checkpoint(checkpoint, after: [], removing: []))) }
-            thread.start(name: "test")
+            try thread.start(name: "test")
             thread.stop()
             #expect(FileManager.default.fileExists(atPath: path) == (!isRetried || code == EIO))
         }

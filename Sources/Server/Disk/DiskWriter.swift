@@ -98,10 +98,10 @@ final class DiskWriter {
             directory: wal.directory, reports: Mailbox(capacity: 64, wakeup: wakeup))
     }
 
-    func start(name: String) {
+    func start(name: String) throws(ThreadShortage) {
+        try backgroundThread.start(name: name)
+        try commitThread.start(name: name)
         isStarted = true
-        backgroundThread.start(name: name)
-        commitThread.start(name: name)
     }
 
     /// Ends routine fsyncs and checkpoints. The shutdown will not count as clean.

@@ -38,7 +38,7 @@ extension GrepvineServer {
     /// the cluster. The ports and the data directory are free by then.
     ///
     /// - Throws: `already-running` if the server has already been run, or `unavailable` if its
-    ///   thread cannot be created or the node stops because of a fatal error.
+    ///   threads cannot be created or the node stops because of a fatal error.
     public func run() async throws {
         defer { keepCallerIsolation() }
         guard lifecycle.begin() else {
@@ -52,7 +52,7 @@ extension GrepvineServer {
                     waiter.resume()
                 }
                 guard !isStarted else { return }
-                halt("cannot create the node's thread")
+                halt(ThreadShortage(name: configuration.node.name).description)
                 close()
                 waiter.resume()
             }
@@ -355,17 +355,16 @@ extension GrepvineServer {
         rpc.answered.frontend = .inProcess
         let session = ServerSession(connection, id: rpc.id, rpc: rpc)
         session.inProcessID = id
-        register(session)
-        inProcessSessions[id] = sessions[session.id]
+        if register(session) { inProcessSessions[id] = session }
     }
 
     /// Waits in the poller like `runIteration`, and lets in-process clients read meanwhile.
-    func pollLendingNode(until due: Instant) -> Int {
+    func pollLendingNode(until due: Instant) throws(SocketError) -> Int {
         let timeout = due - now.instant
         lentUntil = due
         gate.open()
         defer { gate.close() }
-        return (try? poller.wait(timeout: timeout)) ?? 0
+        return try poller.wait(timeout: timeout)
     }
 
     /// Serves a get on the client's thread, which must be inside the gate.

@@ -192,9 +192,9 @@ extension GrepvineServer {
                 connection.isConnecting ? [.write, .edgeTriggered] : [.read, .edgeTriggered]
             links[id]?.session = session
             links[id]?.deadline = now.instant + PeerLink.connectTimeout
-            register(session)
-            if !connection.isConnecting { finishConnecting(session) }
+            if register(session), !connection.isConnecting { finishConnecting(session) }
         } catch {
+            if error.isShortage { warn(ofShortage: error) }
             handleLinkFailure(id)
         }
     }
@@ -239,6 +239,7 @@ extension GrepvineServer {
     func receiveDatagrams() {
         for _ in 0..<8 {
             var inbound: [([UInt8], GrepvineAddress)] = []
+            // After an error, the poller reports the remaining datagrams again.
             let count = (try? datagrams.receive { inbound.append((Array($0), $1.address)) }) ?? 0
             for (bytes, address) in inbound {
                 let way = DelayQueue.Destination.incomingDatagram(from: address)

@@ -23,42 +23,84 @@ extension GrepvineServer {
             let session = makeSession(connection, acceptedBy: listener)
             offerTLS(to: session)
             if clientCount >= clientLimit { admitOverLimit(session) }
-            register(session)
+            guard register(session) else { return pauseAccepting() }
             if session.isClosing { markDirty(session) }
         }
     }
 
-    /// Accepts one pending connection. If the process is out of file descriptors, accepting pauses
-    /// for one second and connections wait in the listen backlog.
     private func acceptNext(of listener: Listener) -> AcceptedSocket? {
         do throws(SocketError) {
             return try listener.accept()
         } catch {
-            if error.isOutOfDescriptors {
+            // Any other error belongs to one connection, which the kernel has dropped.
+            if error.isShortage {
                 node.context.warn("accept-paused", ["reason": .of(error)])
-                watchListeners([])
-                node.handle(.dataPlane(isHealthy: false), at: now)
-                acceptResumeTime = now.instant + .seconds(1)
+                pauseAccepting()
             }
             return nil
         }
     }
 
-    func watchListeners(_ interest: PollInterest) {
-        for case (let listener?, let token) in listeners.all {
-            try? poller.modify(listener.descriptor, token: token, interest: interest)
+    /// Lets new connections wait in the listen backlog for a second.
+    private func pauseAccepting() {
+        watchListeners([])
+        node.handle(.dataPlane(isHealthy: false), at: now)
+        acceptResumeTime = now.instant + .seconds(1)
+    }
+
+    /// Returns false if the poller has refused the change.
+    @discardableResult
+    func watchListeners(_ interest: PollInterest) -> Bool {
+        do throws(SocketError) {
+            for case (let listener?, let token) in listeners.all {
+                try poller.modify(listener.descriptor, token: token, interest: interest)
+            }
+            return true
+        } catch {
+            warn(ofShortage: error)
+            return false
         }
     }
 
-    func register(_ session: ServerSession) {
-        let descriptor = session.connection.descriptor
-        guard (try? poller.add(descriptor, token: session.id, interest: session.interest)) != nil
-        else { return session.connection.close() }
+    /// Adds a session to the event loop. If the poller refuses it, closes it and returns false.
+    func register(_ session: ServerSession) -> Bool {
         sessions[session.id] = session
-        countMemory(of: session)
         node.context.metrics.connections += 1
+        do throws(SocketError) {
+            try poller.add(
+                session.connection.descriptor, token: session.id, interest: session.interest)
+        } catch {
+            refuse(session, WatchShortage(cause: error))
+            return false
+        }
+        countMemory(of: session)
         node.context.metrics.openConnections = sessions.count
         session.partialInput = session.isHandshaking ? (now.instant, 0) : nil
+        return true
+    }
+
+    /// Closes a new connection. A Redis or HTTP client is told why, unless it may expect TLS.
+    private func refuse(_ session: ServerSession, _ shortage: WatchShortage) {
+        warn(ofShortage: shortage)
+        if configuration.tls == nil, session.frontend != .rpc {
+            appendRefusal("\(shortage)", status: 503, to: session)
+            _ = session.connection.flush()
+        }
+        closeSession(session)
+    }
+
+    /// Gives the poller the session's interest, which also reports the events that are pending.
+    /// After a failure, the periodic tasks try again.
+    func rearm(_ session: ServerSession) {
+        let descriptor = session.connection.descriptor
+        guard descriptor >= 0 else { return }
+        do throws(SocketError) {
+            try poller.modify(descriptor, token: session.id, interest: session.interest)
+            session.needsRearming = false
+        } catch {
+            session.needsRearming = true
+            warn(ofShortage: error)
+        }
     }
 
     func nextSessionID() -> UInt64 {
@@ -87,9 +129,7 @@ extension GrepvineServer {
 
     /// The check of `Host` headers; nil if the node has TLS or listens beyond loopback.
     private func hostCheck(for listener: Listener) -> HostCheck? {
-        guard configuration.tls == nil,
-            (try? Socket.localAddress(of: listener.descriptor))?.address.isLoopback == true
-        else { return nil }
+        guard configuration.tls == nil, listener.local.address.isLoopback else { return nil }
         let own = node.configuration
         return HostCheck(
             names: [own.address.host, own.clientHost, configuration.listenHost].compactMap(\.self))
@@ -105,8 +145,7 @@ extension GrepvineServer {
         } else if readiness.isReadable {
             // Registering the socket again, when the pause ends, reports this input again.
             session.interest.remove(.read)
-            try? poller.modify(
-                session.connection.descriptor, token: session.id, interest: session.interest)
+            rearm(session)
         }
         if readiness.isWritable { markDirty(session) }
     }
@@ -172,8 +211,7 @@ extension GrepvineServer {
         case .full: break
         case .closed, .failed: return
         }
-        try? poller.modify(
-            session.connection.descriptor, token: session.id, interest: session.interest)
+        rearm(session)
     }
 
     /// Executes the commands received from Redis clients in this loop iteration. All their keys are
@@ -318,7 +356,7 @@ extension GrepvineServer {
         if wantsToWrite { interest.insert(session.connection.writeInterest) }
         guard interest != session.interest else { return }
         session.interest = interest
-        try? poller.modify(session.connection.descriptor, token: session.id, interest: interest)
+        rearm(session)
     }
 
     /// Closes the connection and notifies the node, which releases the session's state.
@@ -328,6 +366,7 @@ extension GrepvineServer {
         enlargedSockets.remove(session.id)
         if let id = session.inProcessID { inProcessSessions[id] = nil }
         node.context.metrics.openConnections = sessions.count
+        // This fails only for a descriptor that the poller has refused.
         try? poller.remove(session.connection.descriptor)
         closedTraffic.received &+= session.connection.bytesReceived
         closedTraffic.sent &+= session.connection.bytesSent
@@ -366,15 +405,17 @@ extension GrepvineServer {
         updateDiskMetrics()
         refreshCertificates()
         exportMetrics()
-        if let resumeTime = acceptResumeTime, resumeTime <= now.instant, stopDeadline == nil {
-            acceptResumeTime = nil
+        if let resumeTime = acceptResumeTime, resumeTime <= now.instant, stopDeadline == nil,
             watchListeners(.read)
+        {
+            acceptResumeTime = nil
             node.handle(.dataPlane(isHealthy: true), at: now)
         }
         encryptedSessionCount = sessions.values.count(where: \.connection.isEncrypted)
         for id in sessions.keys.sorted() {
             guard let session = sessions[id], !closeIfHandshakeTimedOut(session) else { continue }
             if closeIfLoginTimedOut(session) { continue }
+            if session.needsRearming { rearm(session) }
             if session.announceTopology(of: node) { markDirty(session) }
             session.resp?.releaseSegments()
             if session.partialInput == nil { trackPartialInput(session) }
@@ -465,12 +506,14 @@ extension GrepvineServer {
     }
 
     /// Raises the open file limit, which often defaults to 1024, as far as the system allows. If
-    /// that is too low for `maxConnections`, lowers the client limit and logs a warning.
+    /// this node's share is too low for `maxConnections`, lowers the client limit and logs a warning.
     func raiseDescriptorLimit() {
         let limit = Int(grepvine_raise_descriptor_limit())
+        // The nodes of `--cores` divide the limit, as they do `maxConnections`.
+        let share = configuration.node.process.isEmpty ? limit : limit / (siblings.count + 1)
         clientLimit = configuration.maxConnections
-        guard limit > 0, limit < clientLimit + Self.reservedDescriptors else { return }
-        clientLimit = max(limit - Self.reservedDescriptors, limit / 2)
+        guard limit > 0, share < clientLimit + Self.reservedDescriptors else { return }
+        clientLimit = max(share - Self.reservedDescriptors, share / 2)
         logEvent(
             .warning, "fd-limit-low",
             [

@@ -39,6 +39,8 @@ final class ServerSession {
     var isPeer = false
     /// Whether the connection was accepted above the client limit.
     var isOverflow = false
+    /// Whether the poller has refused the last change of `interest`, which must be repeated.
+    var needsRearming = false
     /// Whether to close the connection once its remaining output is sent.
     var isClosing = false
     /// Nil until the node's shutdown reaches the connection.

@@ -55,18 +55,30 @@ extension GrepvineServer {
         // A TCP health check closes without sending anything, and is no failure.
         guard !session.connection.input.isEmpty else { return }
         recordTLSFailure(of: session, "the other end does not use TLS")
-        let message = "this port requires TLS"
+        let advice =
+            switch session.frontend {
+            case .resp: ""
+            case .http: "; use https://"
+            case .rpc: "; use --tls-dir or --tls-ca"
+            }
+        appendRefusal("this port requires TLS" + advice, status: 400, to: session)
+    }
+
+    /// Appends an error for a client whose connection is closed before its first request is read.
+    ///
+    /// - Parameter status: The status for an HTTP client.
+    func appendRefusal(_ message: String, status: Int, to session: ServerSession) {
         switch session.frontend {
         case .resp: session.connection.output.appendError("ERR \(message)")
         case .http:
-            let body = Array("\(message); use https://\n".utf8)
+            let body = Array("\(message)\n".utf8)
             session.connection.output.appendHTTPHead(
-                status: 400, headers: [HTTPHeader("content-type", "text/plain")],
+                status: status,
+                headers: [HTTPHeader("content-type", "text/plain"), .date(now.wall)],
                 bodyLength: body.count, keepsAlive: false)
             session.connection.output.append(body)
         case .rpc:
-            let failure = GrepvineError.notApplied(
-                .unauthenticated, "\(message); use --tls-dir or --tls-ca")
+            let failure = GrepvineError.notApplied(.unauthenticated, message)
             session.connection.output.appendFrame(
                 FrameHeader(kind: FrameKind.rejected.rawValue, requestID: 0),
                 body: failure.encoded())

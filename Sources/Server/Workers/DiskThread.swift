@@ -69,7 +69,9 @@ final class DiskThread: @unchecked Sendable {
             with: checkpoint.encoded(checksum: WriteAheadLog.checksum), progress: progress)
     }
 
-    func start(name: String) { worker = WorkerThread("\(name)-disk") { self.run() } }
+    func start(name: String) throws(ThreadShortage) {
+        worker = try WorkerThread.start("\(name)-disk") { self.run() }
+    }
 
     /// When the running sync, write or deletion began; the distant future if the thread is idle.
     var stepStart: Instant { Instant(nanoseconds: stepStartTime.load(ordering: .relaxed)) }

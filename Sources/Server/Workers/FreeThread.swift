@@ -22,5 +22,7 @@ final class FreeThread: Sendable {
         }
     }
 
+    func start() throws(ThreadShortage) { try worker.start() }
+
     func stop() { worker.stop() }
 }

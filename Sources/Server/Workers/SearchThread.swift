@@ -30,7 +30,9 @@ final class SearchThread: @unchecked Sendable {
         commands = Mailbox(capacity: capacity * 4, wakeup: try Wakeup())
     }
 
-    func start(name: String) { worker = WorkerThread("\(name)-search") { self.run() } }
+    func start(name: String) throws(ThreadShortage) {
+        worker = try WorkerThread.start("\(name)-search") { self.run() }
+    }
 
     /// Queues a new search. Returns false if the queue is full.
     func open(_ task: SearchTask) -> Bool {
@@ -58,13 +60,9 @@ final class SearchThread: @unchecked Sendable {
         // Use a short time slice, because each yield forfeits the rest of the slice.
         grepvine_lower_thread_priority()
         grepvine_shorten_time_slice()
-        guard let poller = try? Poller(capacity: 1),
-            (try? poller.add(commands.wakeup.descriptor, token: 0, interest: .read)) != nil
-        else { return }
         var batch: [Command] = []
         while !lock.withLock({ isStopping }) {
-            _ = try? poller.wait(timeout: scheduler.hasWork ? .zero : .seconds(1))
-            commands.wakeup.clear()
+            if !scheduler.hasWork { commands.wakeup.wait(for: .seconds(1)) }
             // Fetch the cancellations before the queued commands. Otherwise a cancellation could be
             // handled before the command that starts its search.
             let cancelled = lock.withLock { exchange(&cancelledIDs, with: []) }

@@ -27,7 +27,7 @@ final class TransactionThread: Sendable {
     var isWaiting: Bool { waiting.load(ordering: .relaxed) }
 
     /// - Parameter read: Returns the node's copy of a key, and runs inside the gate.
-    func start(
+    func run(
         _ task: TransactionTask, gate: NodeGate,
         read: @escaping @Sendable (GrepvineKey) -> StoredValue?
     ) {
@@ -63,6 +63,8 @@ final class TransactionThread: Sendable {
         worker.takeReports()
     }
 
+    func start() throws(ThreadShortage) { try worker.start() }
+
     func stop() {
         cancel()
         worker.stop()
@@ -71,7 +73,7 @@ final class TransactionThread: Sendable {
 
 extension GrepvineServer {
     func execute(_ task: TransactionTask) {
-        transactionThread.start(task, gate: gate) { [unowned self] key in
+        transactionThread.run(task, gate: gate) { [unowned self] key in
             let value = node.replica.localValue(of: key, node.context)
             // A read that finds a corrupt record starts a recovery.
             if !node.context.isDrained { wakeup.signal() }

@@ -27,17 +27,16 @@ final class Worker<Job: Sendable, Report: Sendable>: @unchecked Sendable {
         self.body = body
     }
 
-    /// Starts the thread now instead of with the first job.
-    func start() {
-        if thread == nil { thread = WorkerThread(name) { self.body(self.jobs, self.reports) } }
+    /// Starts the thread. The node does so before it serves, so that no job can lack one.
+    func start() throws(ThreadShortage) {
+        thread = try WorkerThread.start(name) { [self] in
+            body(jobs, reports)
+            precondition(jobs.hasClosed, "the worker \(name) has ended before its node")
+        }
     }
 
     /// Queues a job, or returns false if the queue is full.
-    func post(_ job: Job) -> Bool {
-        guard jobs.post(job) else { return false }
-        start()
-        return true
-    }
+    func post(_ job: Job) -> Bool { jobs.post(job) }
 
     func takeReports() -> [Report] { reports.takeAll() }
 

@@ -35,7 +35,7 @@ package enum ShutdownSignals {
                 errno = savedErrno
             }
         }
-        _ = WorkerThread.detach("signals") {
+        let isStarted = WorkerThread.detach("signals") {
             var signals = sigset_t()
             sigemptyset(&signals)
             for number in handled { sigaddset(&signals, number) }
@@ -55,6 +55,8 @@ package enum ShutdownSignals {
                 }
             }
         }
+        // Nothing would read the pipe, so the signals must end the process themselves.
+        if !isStarted { for number in handled { signal(number, SIG_DFL) } }
     }
 
     /// Whether SIGHUP is currently ignored, as it is under `nohup`.

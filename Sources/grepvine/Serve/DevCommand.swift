@@ -31,7 +31,7 @@ extension Command {
             for server in servers { server.stop() }
         }
         GrepvineServer.shutDownTogether(servers)
-        let threads = servers.map { $0.start() }
+        let threads = try PerCoreNodes.start(servers[...]) {}
         if await DevCluster.waitUntilReady(servers, before: shutdown) {
             invocation.console.output.write(DevCluster.banner(servers))
             _ = invocation.console.output.flush()

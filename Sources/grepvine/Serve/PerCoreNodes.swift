@@ -71,16 +71,28 @@ enum PerCoreNodes {
     /// Runs all servers until shutdown is requested or one of them exits, which stops the others.
     static func run(_ servers: [GrepvineServer]) throws(CommandError) {
         GrepvineServer.shutDownTogether(servers)
-        let others = servers.dropFirst().map { server in
-            WorkerThread(server.configuration.node.name) {
-                server.loop()
-                for other in servers { other.stop() }
-            }
-        }
+        let stopAll: @Sendable () -> Void = { for server in servers { server.stop() } }
+        let others = try start(servers.dropFirst(), completion: stopAll)
         servers[0].loop()
-        for other in servers { other.stop() }
+        stopAll()
         for thread in others { thread.join() }
         try throwFirstFailure(of: servers)
+    }
+
+    /// Gives each server a thread, which calls `completion` when the server has stopped. If one
+    /// cannot be created, stops the servers that have started.
+    static func start(
+        _ servers: ArraySlice<GrepvineServer>, completion: @escaping @Sendable () -> Void
+    ) throws(CommandError) -> [WorkerThread] {
+        var threads: [WorkerThread] = []
+        do throws(ThreadShortage) {
+            for server in servers { threads.append(try server.start(completion: completion)) }
+            return threads
+        } catch {
+            for server in servers { server.stop() }
+            for thread in threads { thread.join() }
+            throw CommandError(error.description, .temporaryFailure)
+        }
     }
 
     /// Throws if one of the servers, which have all stopped, has failed or could not leave.

@@ -37,7 +37,10 @@ final class ServiceThread: @unchecked Sendable {
         // Process 1 of a container ignores signals that it has no handler for, so the handlers
         // must be in place during a long recovery too.
         ShutdownSignals.install(reload: { service.post(.reload) }, stop: service.stop)
-        let thread = WorkerThread("service") { service.run() }
+        let thread: WorkerThread
+        do { thread = try WorkerThread.start("service") { service.run() } } catch {
+            throw CommandError(error.description, .temporaryFailure)
+        }
         defer {
             service.post(.stop)
             service.update { $0.isFinished = true }
