@@ -259,7 +259,6 @@ struct NearCacheTests {
     func writeLevel(configured: GrepvineConsistency, expected: GrepvineConsistency) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        cluster.onData { _ in .reply(.written(FakeCluster.receipt)) }
         var configuration = Self.configuration(cluster.seeds, prefixes: ["k"])
         configuration.routing = .proxy(cluster.seeds[0])
         configuration.writeConsistency = configured
@@ -276,7 +275,7 @@ struct NearCacheTests {
         let delete = Request.delete("k", expected, reportsExistence: false)
         #expect(
             cluster.nodes[0].dataRequests == [
-                set, set, .expire("k", .never, expected), delete, delete,
+                set, set, .get("k", .quorum), .expire("k", .never, expected), delete, delete,
                 .delete("other", configured, reportsExistence: false),
                 .delete("k", .one, reportsExistence: false),
             ])

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Keys and values", .timeLimit(.minutes(5)))
 struct ValueTests {
-    /// Returns the first data request that `call` sends to the node.
+    /// Returns the last data request that `call` sends to the node.
     private func sent(
         read: GrepvineConsistency? = nil, write: GrepvineConsistency? = nil,
         by call: (GrepvineClient) async throws -> Void
@@ -16,7 +16,7 @@ struct ValueTests {
         configuration.readConsistency = read
         configuration.writeConsistency = write
         try await withGrepvineClient(configuration, call)
-        return cluster.nodes[0].dataRequests.first
+        return cluster.nodes[0].dataRequests.last
     }
 
     @Test("a keyspace's consistency level overrides the client's, which overrides the node's")
@@ -36,8 +36,8 @@ struct ValueTests {
     @Test("a set carries value, content type and expiration")
     func set() async throws {
         let time = GrepvineTime(milliseconds: 1_900_000_000_000)
-        let text = try await sent { try await $0.strings.set("k", "grün", expiration: .keep) }
-        #expect(text == .set("k", value: Array("grün".utf8), .text, .keep, nil))
+        let text = try await sent { try await $0.strings.set("k", "grün") }
+        #expect(text == .set("k", value: Array("grün".utf8), .text, .never, nil))
         let bytes = try await sent { try await $0.bytes.set("k", [1], expiration: .at(time)) }
         #expect(bytes == .set("k", value: [1], .bytes, .at(time), nil))
         let expire = try await sent {
