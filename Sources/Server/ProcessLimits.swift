@@ -8,13 +8,15 @@ package struct ProcessLimits {
 
     static var current: Self { Self { try? DurableFile.read($0, atMost: 16 << 20) } }
 
-    /// The lowest limit of the process's group and the groups above it, in bytes. Nil if none is
-    /// below the machine's memory.
+    /// The lowest limit of the process's group and the groups above it, in bytes. Nil if all exceed
+    /// the machine's memory. In an LXC container, the limit is shown as that memory.
     package var memory: Int? {
         let files = directories(of: "memory").flatMap {
-            ["\($0)/memory.max", "\($0)/memory.limit_in_bytes"]
+            ["\($0)/memory.max", "\($0)/memory.high", "\($0)/memory.limit_in_bytes"]
         }
-        return files.flatMap(numbers).filter { $0 < machineMemory }.min()
+        // Version 1 shows the absence of a limit as nearly `Int.max`.
+        let machine = machineMemory ?? 1 << 46
+        return files.flatMap(numbers).filter { $0 <= machine }.min()
     }
 
     /// Returns the default of `--grep-threads` for each of a process's nodes; nil without `/proc`.
@@ -51,11 +53,11 @@ package struct ProcessLimits {
         }
     }
 
-    /// The machine's memory in bytes. Version 1 shows the absence of a limit as nearly `Int.max`.
-    private var machineMemory: Int {
+    /// The machine's memory in bytes; nil without `/proc`.
+    package var machineMemory: Int? {
         let fields = lines(of: "/proc/meminfo").first { $0.hasPrefix("MemTotal:") }?
             .split(separator: " ")
-        return fields?.dropFirst().first.flatMap { Int($0) }.map { $0 << 10 } ?? 1 << 46
+        return fields?.dropFirst().first.flatMap { Int($0) }.map { $0 << 10 }
     }
 
     /// Returns the directories under a mount point, from the mounted group down to the process's.

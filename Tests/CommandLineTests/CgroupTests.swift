@@ -44,6 +44,26 @@ struct CgroupTests {
         #expect(try Self.maxMemory("serve", files: Self.version1(limit: 8 << 30)) == "6g")
     }
 
+    @Test("memory.high is a limit, and so is one that /proc/meminfo repeats")
+    func otherLimits() throws {
+        var files = Self.version2
+        files["/sys/fs/cgroup/pods/a/memory.high"] = "\(512 << 20)\n"
+        #expect(try Self.maxMemory("serve", files: files) == "256m")
+        files = Self.version1(limit: 8 << 30)
+        files["/proc/meminfo"] = "MemTotal: \(8 << 20) kB\n"
+        #expect(try Self.maxMemory("serve", files: files) == "6g")
+    }
+
+    @Test(
+        "the machine's memory only lowers the default",
+        arguments: [(480, "240m"), (1024, "768m"), (1536, "1g"), (65_536, "1g")])
+    func machine(_ mebibytes: Int, _ expected: String) throws {
+        var files = Self.version1(limit: 128 << 30)
+        files["/proc/meminfo"] = "MemTotal: \(mebibytes << 10) kB\n"
+        #expect(try Self.maxMemory("serve", files: files) == expected)
+        #expect(try Self.maxMemory("serve", ["--max-memory", "2g"], files: files) == "2g")
+    }
+
     @Test("a flag wins, and a group without a limit leaves the default")
     func unchanged() throws {
         #expect(try Self.maxMemory("serve", ["--max-memory", "2g"], files: Self.version2) == "2g")
