@@ -5,9 +5,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-static const uintptr_t page = 4096;
+static uintptr_t page_size(void) { return (uintptr_t)getpagesize(); }
 
 int grepvine_is_resident(const void *start, size_t count) {
+    const uintptr_t page = page_size();
     uintptr_t first = (uintptr_t)start & ~(page - 1);
     uintptr_t end = (uintptr_t)start + count;
     while (first < end) {
@@ -24,11 +25,12 @@ int grepvine_is_resident(const void *start, size_t count) {
 }
 
 void grepvine_prefetch_pages(const void *start, size_t count) {
-    uintptr_t first = (uintptr_t)start & ~(page - 1);
+    uintptr_t first = (uintptr_t)start & ~(page_size() - 1);
     madvise((void *)first, (uintptr_t)start + count - first, MADV_WILLNEED);
 }
 
 void grepvine_load_pages(const void *start, size_t count) {
+    const uintptr_t page = page_size();
     const volatile char *bytes = start;
     for (size_t offset = 0; offset < count; offset += page) (void)bytes[offset];
     if (count > 0) (void)bytes[count - 1];
@@ -36,7 +38,7 @@ void grepvine_load_pages(const void *start, size_t count) {
 
 void grepvine_prefault(uintptr_t address) {
 #ifdef MADV_POPULATE_WRITE
-    madvise((void *)address, page, MADV_POPULATE_WRITE);
+    madvise((void *)(address & ~(page_size() - 1)), page_size(), MADV_POPULATE_WRITE);
 #else
     (void)address;
 #endif
@@ -62,11 +64,14 @@ void grepvine_trim_heap(void) {
     // malloc_trim does not shrink the top of a per-thread arena, which can hold 64 MiB. Allocate
     // that space in blocks and release their pages with madvise.
     enum { count = 64, size = 1 << 20 };
+    const uintptr_t page = page_size();
     void *blocks[count];
     for (int index = 0; index < count; index++) {
         if (!(blocks[index] = malloc(size))) continue;
         uintptr_t first = ((uintptr_t)blocks[index] + page - 1) & ~(page - 1);
-        madvise((void *)first, size - page, MADV_DONTNEED);
+        // The kernel rounds a length up, which would erase the header of the next block.
+        uintptr_t end = ((uintptr_t)blocks[index] + size) & ~(page - 1);
+        if (first < end) madvise((void *)first, end - first, MADV_DONTNEED);
     }
     for (int index = 0; index < count; index++) free(blocks[index]);
     malloc_trim(0);
