@@ -108,6 +108,17 @@ extension RecordStore {
     /// space.
     package var isShortOfSpace: Bool { isFull || segmentLog?.isOutOfSpace == true }
 
+    /// The resource for whose lack writes were last rejected; nil if only the memory limit rejects
+    /// them.
+    package var shortage: Shortage? { segments.shortage }
+
+    /// The bytes that the tombstones of absent keys may still take; nil unless the store is nearly
+    /// full.
+    package var scarceRoomForTombstones: Int? {
+        guard let limit = configuration.memoryLimit, room < limit / 8 else { return nil }
+        return max(0, room + limit / 16)
+    }
+
     /// Whether a write of `size` bytes must call `makeRoom` first.
     @inline(__always)
     func mayLackRoom(for size: Int) -> Bool {

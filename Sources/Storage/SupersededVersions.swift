@@ -27,7 +27,7 @@ struct SupersededVersions: ~Copyable {
     /// huge page.
     private static let entryBytes = 64
 
-    /// The timestamp up to which a flush has removed versions without recording them.
+    /// The timestamp up to which versions were removed without being recorded, as by a flush.
     private var floor = HybridTimestamp(rawValue: 0)
     /// The table's memory, mapped on first use.
     private var memory: MemorySegment?
@@ -64,7 +64,7 @@ struct SupersededVersions: ~Copyable {
 
     /// Makes the result of `contains` unknown for a version that is not in the table.
     mutating func markUncertain(_ version: GrepvineVersion) {
-        let entry = allocatedEntry(of: version)
+        guard let entry = allocatedEntry(of: version) else { return }
         entry.pointee.maxDisplaced = max(entry.pointee.maxDisplaced, version.clock)
     }
 
@@ -72,22 +72,25 @@ struct SupersededVersions: ~Copyable {
     /// table.
     mutating func markUncertain(upTo clock: HybridTimestamp) { floor = max(floor, clock) }
 
+    /// Returns nil if the table cannot be mapped, and then makes the version uncertain.
     @inline(__always)
-    private mutating func allocatedEntry(of version: GrepvineVersion) -> UnsafeMutablePointer<Entry>
+    private mutating func allocatedEntry(of version: GrepvineVersion)
+        -> UnsafeMutablePointer<Entry>?
     {
         if entries == nil {
             memory = MemorySegment(bytes: Self.count * Self.entryBytes)
             entries = memory?.base
         }
         guard let entry = entry(of: version) else {
-            preconditionFailure("cannot allocate 2 MiB for the version history")
+            markUncertain(upTo: version.clock)
+            return nil
         }
         return entry
     }
 
     private mutating func flushPending() {
         for version in pending {
-            let entry = allocatedEntry(of: version)
+            guard let entry = allocatedEntry(of: version) else { continue }
             let old = entry.pointee
             guard !old.contains(version) else { continue }
             entry.pointee = Entry(

@@ -93,6 +93,36 @@ struct WriteAheadLogTests {
         }
     }
 
+    @Test("a log without mappings refuses files with that cause, until it has some again")
+    func mappings() throws {
+        try Self.withDirectory { directory in
+            let wal = try WriteAheadLog(directory: directory, owner: Self.owner, policy: .always)
+            let segment = try #require(MemorySegment(bytes: 4096))
+            #expect(wal.begin(1, segment))
+            wal.mappings = MappingBudget(limit: 0)
+            #expect(!wal.begin(2, segment) && !wal.beginFromReserve(2, segment))
+            #expect(wal.shortage == .mappings && wal.metrics.fullReason == nil)
+            #expect(throws: DataDirectoryError.self) { _ = try wal.read(memory: nil) { _ in } }
+            wal.mappings = .current
+            wal.recheckFreeSpace()
+            #expect(wal.shortage == nil && wal.begin(2, segment))
+        }
+    }
+
+    @Test("the sum and the maximum of the files' sizes follow each change")
+    func fileSizes() {
+        var sizes = LogFileSizes()
+        var model: [UInt64: Int] = [:]
+        let changes: [(UInt64, Int?)] = [
+            (1, 9), (2, 9), (3, 4), (1, nil), (2, 2), (3, nil), (7, nil),
+        ]
+        for (serial, size) in changes {
+            sizes[serial] = size
+            model[serial] = size
+            #expect(sizes.total == model.values.reduce(0, +) && sizes.largest == model.values.max())
+        }
+    }
+
     /// A fault in a directory whose checkpoint names file 1, and whose files 2 and 4 are newer.
     enum Fault: CaseIterable {
         case nothing, newestRemoved, newestEmptied, middleRemoved, oldestEmptied

@@ -6,14 +6,15 @@ import GrepvineStorage
 /// The texts of error replies that several commands share.
 enum ErrorReply {
     static func outOfMemory(_ node: Node) -> String {
-        if node.replica.store.segmentLog?.isOutOfDescriptors == true {
-            return "OOM \(NodeContext.descriptorRemedy); nothing was written"
-        }
-        return node.replica.store.segmentLog?.isOutOfSpace == true
-            ? "OOM not enough disk space on this node; \(NodeContext.diskRemedy);"
-                + " nothing was written"
-            : "OOM command not allowed when used memory > 'max-memory';"
-                + " \(node.context.spaceRemedy(for: node.context.id)); nothing was written"
+        let cause =
+            switch node.replica.store.shortage {
+            case .diskSpace?: "not enough disk space on this node; \(NodeContext.diskRemedy)"
+            case let shortage?: NodeContext.remedy(for: shortage)
+            case nil:
+                "command not allowed when used memory > 'max-memory'; "
+                    + node.context.spaceRemedy(for: node.context.id)
+            }
+        return "OOM \(cause); nothing was written"
     }
 
     /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients

@@ -2,7 +2,7 @@ package import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineDocuments
 package import GrepvineGossip
-import GrepvineStorage
+package import GrepvineStorage
 
 /// State shared by a node's components: identity, clocks, peers, timers and pending output.
 ///
@@ -73,6 +73,8 @@ package final class NodeContext {
 
     /// The most that one use may hold of the `MemoryAllowance`, whatever its own limit is.
     package private(set) var memoryShare = Int.max
+    /// The store's `shortage`, if it has recently rejected a write.
+    var storeShortage: Shortage?
     package var compiledQueries = CompiledQueries()
 
     // Observation.
@@ -449,24 +451,39 @@ extension NodeContext {
     }
 
     func outOfSpace(on member: NodeID) -> GrepvineError {
-        let cause = "node \(name(of: member)) reached its memory or disk limit (--max-memory); "
-        return GrepvineError(
-            .overloaded, cause: cause + spaceRemedy(for: member), outcome: .notApplied)
+        let problem =
+            switch shortage(on: member) {
+            case .descriptors?, .mappings?: "cannot store more records"
+            case .diskSpace?, nil: "reached its memory or disk limit (--max-memory)"
+            }
+        let cause = "node \(name(of: member)) \(problem); \(spaceRemedy(for: member))"
+        return GrepvineError(.overloaded, cause: cause, outcome: .notApplied)
     }
 
     package static let diskRemedy = "free disk space or delete keys"
-    package static let descriptorRemedy = "too many files are open, so raise the limit (ulimit -n)"
+
+    package static func remedy(for shortage: Shortage) -> String {
+        switch shortage {
+        case .diskSpace: diskRemedy
+        case .descriptors: "too many files are open, so raise the limit (ulimit -n)"
+        case .mappings:
+            "no more memory can be mapped, so delete keys, or raise vm.max_map_count or the limit"
+                + " on address space (ulimit -v) and restart the node"
+        }
+    }
+
+    /// Returns the resource of its machine that a member is known to lack.
+    func shortage(on member: NodeID) -> Shortage? {
+        guard member == id else { return peers[member]?.report?.shortage }
+        if let storeShortage { return storeShortage }
+        guard let disk = metrics.disk else { return nil }
+        if disk.isOutOfMappings { return .mappings }
+        return disk.isOutOfDescriptors ? .descriptors : disk.fullReason.map { _ in .diskSpace }
+    }
 
     /// Returns the advice for a member that has rejected a write for lack of space.
     package func spaceRemedy(for member: NodeID) -> String {
-        let isDiskFull =
-            member == id
-            ? metrics.disk?.fullReason != nil : peers[member]?.report?.isDiskFull == true
-        guard !isDiskFull else { return Self.diskRemedy }
-        let isOutOfDescriptors: Bool? =
-            member == id
-            ? metrics.disk?.isOutOfDescriptors : peers[member]?.report?.isOutOfDescriptors
-        guard isOutOfDescriptors != true else { return Self.descriptorRemedy }
+        if let shortage = shortage(on: member) { return Self.remedy(for: shortage) }
         return switch limits.eviction {
         // Eviction would delete all spilled values, and a full disk may not be reported yet.
         case .noeviction where metrics.disk != nil:

@@ -332,6 +332,7 @@ extension LocalReplica {
             return nil
         case .overloaded?:
             context.metrics.overloaded += 1
+            context.storeShortage = store.shortage
             return context.outOfSpace(on: context.id)
         case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
             let cause = "conflict with a concurrent write to one of the transaction's keys"

@@ -125,6 +125,7 @@ extension LocalReplica {
                 ? .accepted : supersededReply(record, by: version, context)
         case .overloaded:
             context.metrics.overloaded += 1
+            context.storeShortage = store.shortage
             // This replica now lacks the write. Other owners may accept it only after their next
             // anti-entropy comparison with this node, so comparisons within the grace period do not
             // count as catching up.

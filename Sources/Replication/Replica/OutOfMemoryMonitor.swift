@@ -9,6 +9,9 @@ package struct OutOfMemoryMonitor {
     /// Memory is reported as full until this time, ten seconds after the last rejection.
     private var fullUntil = Instant.start
     package private(set) var isFull = false
+    /// The store's shortage is reported until this time, ten seconds after the last refused request.
+    private var shortUntil = Instant.start
+    private var lastOverloadedCount: UInt64 = 0
     /// The earliest time for the next warning, and the rejection count at the previous warning.
     private var nextLogTime = Instant.start
     private var loggedRejectionCount: UInt64 = 0
@@ -17,6 +20,12 @@ package struct OutOfMemoryMonitor {
 
     /// Updates `isFull`, and logs a warning once a minute while memory is full.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        // The store learns that a shortage has ended only from its next new segment.
+        if context.metrics.overloaded > lastOverloadedCount {
+            shortUntil = context.now.instant + .seconds(10)
+        }
+        lastOverloadedCount = context.metrics.overloaded
+        context.storeShortage = context.now.instant < shortUntil ? replica.store.shortage : nil
         let rejections = replica.store.rejectedMerges
         if rejections > self.lastRejectionCount || replica.store.isOutOfRoom {
             fullUntil = context.now.instant + .seconds(10)
@@ -45,8 +54,8 @@ package struct OutOfMemoryMonitor {
             return "the disk does not respond: a sync has been running for"
                 + " \(age.components.seconds) s"
         }
-        if context.metrics.disk?.isOutOfDescriptors == true {
-            return "writes are rejected: \(NodeContext.descriptorRemedy)"
+        if let shortage = context.shortage(on: context.id), shortage != .diskSpace {
+            return "writes are rejected: \(NodeContext.remedy(for: shortage))"
         }
         if let diskError = context.metrics.disk?.fullReason {
             return "cannot write to disk, so writes are rejected and only reads and removals are"

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineStorage
 
 /// The state that a node reports to its peers (docs/design/topology.md).
 package struct MemberReport: Equatable, WireStruct {
@@ -16,13 +17,25 @@ package struct MemberReport: Equatable, WireStruct {
     var startedFrom: ProgressMarker?
     /// See `NodeFlags.values`. Sent only until the cluster has settings.
     var flagValues: [String: String]?
-    /// Whether the node cannot create a log file.
+    /// The encoding of `shortage`. Both together stand for mappings.
     var isDiskFull = false
     var isOutOfDescriptors = false
     /// Whether the node has values on disk only, which `s3fifo` would delete.
     var hasSpilledValues = false
     /// Whether the node was absent, and does not know yet which keys are in use (rule E2).
     var lacksReads = false
+
+    /// What keeps the node from adding a segment.
+    var shortage: Shortage? {
+        get {
+            guard isDiskFull else { return isOutOfDescriptors ? .descriptors : nil }
+            return isOutOfDescriptors ? .mappings : .diskSpace
+        }
+        set {
+            isDiskFull = newValue == .diskSpace || newValue == .mappings
+            isOutOfDescriptors = newValue == .descriptors || newValue == .mappings
+        }
+    }
 
     package var isValid: Bool {
         guard let flagValues else { return true }

@@ -11,15 +11,15 @@ package struct MemberReporter {
     package init() {}
 
     private func report(_ context: NodeContext, _ replica: LocalReplica) -> MemberReport {
-        MemberReport(
+        var report = MemberReport(
             settings: MemberSettings(context.configuration), isInSync: replica.isInSync,
             knowsNonEvictingMember: SettingsComparison(context)?.knowsNonEvictingMember ?? false,
             marker: context.progress.own, startedFrom: context.progress.startedFrom,
             flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil,
-            isDiskFull: context.metrics.disk?.fullReason != nil,
-            isOutOfDescriptors: context.metrics.disk?.isOutOfDescriptors == true,
             hasSpilledValues: replica.store.hasColdValues,
             lacksReads: replica.evictionRole.lacksReads(at: context.now.instant))
+        report.shortage = context.shortage(on: context.id)
+        return report
     }
 
     package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {

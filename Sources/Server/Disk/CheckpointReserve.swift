@@ -22,8 +22,12 @@ struct CheckpointReserve {
 
     private var target: Int { 2 * (baseSize + promiseBytes) - currentSize - pendingSize }
 
-    /// The bytes that log files and the removal reserve must leave free.
-    var headroom: Int { max(baseSize, pendingSize) + max(0, target - file.size) }
+    /// The free bytes that the removal reserve must leave. It takes all others, because another
+    /// program may take what stays free.
+    var claimedBytes: Int { pendingSize + max(0, target - file.size) }
+
+    /// The bytes that log files must leave free.
+    var headroom: Int { claimedBytes + max(0, baseSize - pendingSize) }
 
     mutating func refill(logBytes: Int) {
         self.logBytes = logBytes

@@ -133,9 +133,14 @@ final class DiskWriter {
             nextDiskFullLog <= now
         {
             nextDiskFullLog = now + .seconds(60)
+            let name =
+                switch wal.shortage {
+                case .descriptors?: "out-of-descriptors"
+                case .mappings?: "out-of-mappings"
+                case .diskSpace?, nil: "disk-full"
+                }
             let event = LogEvent(
-                .error, wal.isOutOfDescriptors ? "out-of-descriptors" : "disk-full",
-                ["reason": .text(allocationFailure.reason.description)],
+                .error, name, ["reason": .text(allocationFailure.reason.description)],
                 hint: "writes that add data are rejected until a file can be created; reads and"
                     + " removals are still served")
             events.append(.log(event))

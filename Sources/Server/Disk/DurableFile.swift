@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineStorage
 import GrepvineTransport
 
 /// Reads and atomically replaces small files. A replacement writes a temporary file, renames it and
@@ -114,33 +115,24 @@ enum DurableFile {
         }
     }
 
-    /// Like a synced `replace`, but also works on a full disk: if the write fails, a preallocated
-    /// `reserve` file is deleted to free space and the write is retried.
+    /// Like a synced `replace`, but also works on a full disk, with space that it borrows from the
+    /// preallocated file `reserve`.
     static func replaceUsingReserve(
         _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t = 0o644,
         progress: () -> Void
     ) throws(DataDirectoryError) -> UInt64 {
-        let reserve = "\(directory)/reserve"
-        let syncs: UInt64
-        do throws(DataDirectoryError) {
-            syncs = try replace(directory, name, with: bytes, mode: mode, progress: progress)
-        } catch {
-            // The other thread that writes here may just have deleted the reserve.
-            guard unlink(reserve) == 0 || errno == ENOENT else { throw error }
-            syncs = try replace(directory, name, with: bytes, mode: mode, progress: progress)
-        }
-        var status = stat()
-        let size = bytes.count + 64 << 10
-        if stat(reserve, &status) != 0 || status.st_size < size {
-            let descriptor = open(reserve, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
-            if descriptor >= 0 {
-                // The reserve file holds disk space for a later replacement. If the disk is too
-                // full to allocate it now, the next call tries again.
-                _ = posix_fallocate(descriptor, 0, off_t(2 * size))
-                close(descriptor)
+        let reserve = DiskReserve(directory: directory, fileName: "reserve")
+        defer { reserve.reclaim(upTo: 2 * (bytes.count + 64 << 10)) }
+        // Another program may take what is released, so the first loan is as small as possible.
+        var loans = [reserve.size, bytes.count + DiskReserve.slack]
+        while true {
+            do throws(DataDirectoryError) {
+                return try replace(directory, name, with: bytes, mode: mode, progress: progress)
+            } catch {
+                guard error.isOutOfSpace, let loan = loans.popLast() else { throw error }
+                reserve.lend(loan)
             }
         }
-        return syncs
     }
 
     /// Atomically replaces a file and returns the number of fsync calls made.
@@ -193,7 +185,7 @@ enum DurableFile {
         guard fsync(descriptor) == 0 else {
             // Other entries may be lost too, so this error must not lead to a retry.
             var error = DataDirectoryError.system("sync", directory)
-            error.isOutOfSpace = false
+            error.shortage = nil
             throw error
         }
     }
@@ -202,10 +194,22 @@ enum DurableFile {
 extension DataDirectoryError {
     static func system(_ action: String, _ path: String) -> DataDirectoryError {
         let code = errno
+        let shortage: Shortage? =
+            switch code {
+            case ENOSPC, EDQUOT: .diskSpace
+            case EMFILE, ENFILE: .descriptors
+            default: nil
+            }
         return DataDirectoryError(
             description: "cannot \(action) \(path): \(String(cString: strerror(code)))",
-            isOutOfSpace: code == ENOSPC || code == EDQUOT,
-            isOutOfDescriptors: code == EMFILE || code == ENFILE)
+            shortage: shortage)
+    }
+
+    static func outOfMappings(_ directory: String, limit: Int) -> DataDirectoryError {
+        DataDirectoryError(
+            description: "the files in \(directory) need more memory mappings than Linux allows"
+                + " (\(limit)); raise vm.max_map_count",
+            shortage: .mappings)
     }
 
     /// The error for a file that is intact, but that this release cannot decode. After a downgrade,

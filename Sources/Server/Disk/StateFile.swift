@@ -1,6 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineReplication
+import GrepvineStorage
 import GrepvineTransport
 
 /// When a node with a data directory syncs its write-ahead log to disk, like `appendfsync` in
@@ -22,14 +23,15 @@ import GrepvineTransport
 /// An error in a data or backup directory that the operator must resolve.
 package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
     package let description: String
-    /// Whether the disk or a quota was full.
-    var isOutOfSpace = false
-    var isOutOfDescriptors = false
+    /// The resource that was lacking, if that is the cause.
+    var shortage: Shortage?
     /// Whether the files themselves are the cause, so that every start will fail in the same way.
     package var isPermanent = false
 
     /// Whether the disk works, so that the operation may be tried again.
-    var isTransient: Bool { isOutOfSpace || isOutOfDescriptors }
+    var isTransient: Bool { shortage != nil }
+    /// Whether the disk or a quota was full.
+    var isOutOfSpace: Bool { shortage == .diskSpace }
 }
 
 /// The `state` file of a data directory, which stores the node's ID, boot epoch and topology and is

@@ -29,6 +29,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     let newFiles: NewFileList
     private let reserve: DiskReserve
     var checkpointReserve: CheckpointReserve
+    var mappings = MappingBudget.current
     /// When to retry a checkpoint that found no space; nil if the last one was written.
     private(set) var checkpointRetry: Instant?
     /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
@@ -36,8 +37,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private(set) var allocationFailure: (reason: DataDirectoryError, size: Int, retryAt: Instant)?
     /// The most recent allocation failure, retained for status reports.
     private var lastAllocationFailure: (reason: DataDirectoryError, size: Int, time: Instant)?
-    /// Size of each log file in bytes, by the file's serial number.
-    private var sizes: [UInt64: Int] = [:]
+    private var sizes = LogFileSizes()
     /// Bytes of records in each log file. A checkpoint keeps them, so that a restart can tell a
     /// damaged last record from a torn write.
     private(set) var lengths: [UInt64: Int] = [:]
@@ -86,9 +86,12 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         {
             return false
         }
+        guard mappings.allows(.write) else {
+            return record(.outOfMappings(directory, limit: mappings.limit), segment, now)
+        }
         let size = SegmentFileFormat.headerSize + segment.footprint
         let target = max(reserveTarget, DiskReserve.targetSize(largestFile: size))
-        checkpointReserve.refill(logBytes: sizes.values.reduce(0, +))
+        checkpointReserve.refill(logBytes: sizes.total)
         errno = ENOSPC
         guard reserve.room(leaving: headroom) >= size + max(0, target - reserve.size),
             reserve.grow(to: target, leaving: headroom)
@@ -104,16 +107,19 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
         let size = SegmentFileFormat.headerSize + segment.footprint
-        guard reserve.room(leaving: headroom) >= size - reserve.size else { return false }
-        // File systems allocate whole blocks, and need some for their own metadata.
-        reserve.shrink(to: reserve.size - size - 16 << 10)
+        guard mappings.allows(.removal), reserve.room(leaving: headroom) >= size - reserve.size
+        else { return false }
+        let rest = reserve.size - size
+        reserve.shrink(to: rest - DiskReserve.slack)
+        defer { _ = reserve.grow(to: rest, leaving: checkpointReserve.claimedBytes) }
         return createFile(serial, segment, SystemClock.now().instant)
     }
 
     func refillReserve() -> Bool {
         reserve.shrink(to: reserveTarget)
-        checkpointReserve.refill(logBytes: sizes.values.reduce(0, +))
-        return reserve.grow(to: reserveTarget, leaving: headroom)
+        checkpointReserve.refill(logBytes: sizes.total)
+        return reserve.grow(to: reserveTarget, leaving: checkpointReserve.claimedBytes)
+            && mappings.allows(.write)
     }
 
     /// Refills the reserve after an allocation has failed, and forgets the failure if the file
@@ -127,6 +133,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     var isReserveLow: Bool {
         guard allocationFailure != nil else { return false }
+        guard mappings.allows(.repair) else { return true }
         let missing = reserveTarget * 2 / 3 - reserve.size
         return missing > 0 && reserve.room(leaving: headroom) < missing
     }
@@ -136,7 +143,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         return max(0, room + reserve.size - reserveTarget / 3)
     }
 
-    private var reserveTarget: Int { DiskReserve.targetSize(largestFile: sizes.values.max() ?? 0) }
+    private var reserveTarget: Int { DiskReserve.targetSize(largestFile: sizes.largest) }
 
     private var headroom: Int { checkpointReserve.headroom }
 
@@ -156,8 +163,9 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         let delay: Duration = checkpointRetry == nil ? .zero : .seconds(1)
         checkpointRetry = isWritten ? nil : now + delay
         checkpointReserve.endWrite(isWritten: isWritten)
-        checkpointReserve.refill(logBytes: sizes.values.reduce(0, +))
-        if !sizes.isEmpty { _ = reserve.grow(to: reserveTarget, leaving: headroom) }
+        checkpointReserve.refill(logBytes: sizes.total)
+        guard !sizes.isEmpty else { return }
+        _ = reserve.grow(to: reserveTarget, leaving: checkpointReserve.claimedBytes)
     }
 
     /// Creates the file for a new segment and preallocates its full size. Returns false on failure.
@@ -198,7 +206,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     var isOutOfSpace: Bool { allocationFailure != nil }
 
-    var isOutOfDescriptors: Bool { allocationFailure?.reason.isOutOfDescriptors == true }
+    var shortage: Shortage? { allocationFailure.map { $0.reason.shortage ?? .diskSpace } }
 
     /// Syncs on the calling thread, because only the loading of the log patches files.
     func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
@@ -212,7 +220,12 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private func recordAllocationFailure(
         _ action: String, _ path: String, _ segment: MemorySegment, _ now: Instant
     ) -> Bool {
-        let reason = DataDirectoryError.system(action, path)
+        record(.system(action, path), segment, now)
+    }
+
+    private func record(_ reason: DataDirectoryError, _ segment: MemorySegment, _ now: Instant)
+        -> Bool
+    {
         allocationFailure = (reason, segment.capacity, now + .seconds(1))
         lastAllocationFailure = (reason, segment.capacity, now)
         return false
@@ -329,16 +342,21 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         let allocationFailure = lastAllocationFailure.flatMap { last -> DataDirectoryError? in
             let isRecent = SystemClock.now().instant < last.time + .seconds(10)
             let needed = last.size + headroom + max(0, reserveTarget - reserve.size)
-            return isRecent || free < needed ? last.reason : nil
+            let persists =
+                last.reason.shortage == .mappings ? !mappings.allows(.write) : free < needed
+            return isRecent || persists ? last.reason : nil
         }
         var metrics = DiskMetrics()
-        metrics.bytes = sizes.values.reduce(0, +)
+        metrics.bytes = sizes.total
         metrics.free = free
-        metrics.isOutOfDescriptors = allocationFailure?.isOutOfDescriptors == true
-        if !metrics.isOutOfDescriptors { metrics.fullReason = allocationFailure?.description }
+        switch allocationFailure?.shortage {
+        case .descriptors?: metrics.isOutOfDescriptors = true
+        case .mappings?: metrics.isOutOfMappings = true
+        case .diskSpace?, nil: metrics.fullReason = allocationFailure?.description
+        }
         metrics.written = bytesWritten
         metrics.syncs = syncs
-        metrics.largestFile = sizes.values.max() ?? 0
+        metrics.largestFile = sizes.largest
         return metrics
     }
 
@@ -395,6 +413,9 @@ extension WriteAheadLog {
         try Self.sync(directoryDescriptor, in: directory)
         for serial in serials where checkpoint?.isObsolete(serial) == true { unlink(path(serial)) }
         serials.removeAll { checkpoint?.isObsolete($0) == true }
+        guard serials.count < mappings.maxSegments(for: .restart) else {
+            throw .outOfMappings(directory, limit: mappings.limit)
+        }
         for serial in serials where repairsHeaders {
             try RecordFile.repairHeader(path(serial), serial, owner)
         }

@@ -1,6 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineReplication
+import GrepvineStorage
 import GrepvineTransport
 import Synchronization
 
@@ -30,6 +31,9 @@ final class DiskThread: @unchecked Sendable {
     private var obsolete: [UInt64] = []
     private let write: Writer
     private let stepStartTime = Atomic<Int64>(Int64.max)
+
+    /// Shorter than the time after which the disk counts as hung, so that the error has the cause.
+    private static let descriptorTimeout = Duration.seconds(25)
 
     typealias Writer =
         @Sendable (Checkpoint, _ directory: String, _ progress: () -> Void)
@@ -112,6 +116,25 @@ final class DiskThread: @unchecked Sendable {
         }
     }
 
+    /// Waits for free descriptors if there are none, since a state that is not written stops the node.
+    private func writeState(
+        _ state: PersistedNodeState, to file: StateFile, _ joinIDFile: JoinIDFile?
+    ) throws(DataDirectoryError) {
+        let deadline = SystemClock.instant() + Self.descriptorTimeout
+        while true {
+            do throws(DataDirectoryError) {
+                try file.write(state, progress: beginStep)
+                try joinIDFile?.record(state, progress: beginStep)
+                return
+            } catch {
+                guard error.shortage == .descriptors, SystemClock.instant() < deadline else {
+                    throw error
+                }
+                usleep(20_000)
+            }
+        }
+    }
+
     private func perform(_ job: Job) throws(DataDirectoryError) -> Report {
         beginStep()
         defer { stepStartTime.store(Int64.max, ordering: .relaxed) }
@@ -124,8 +147,7 @@ final class DiskThread: @unchecked Sendable {
             try sync(files)
             return .listSynced
         case .state(let state, let file, let joinIDFile):
-            try file.write(state, progress: beginStep)
-            try joinIDFile?.record(state, progress: beginStep)
+            try writeState(state, to: file, joinIDFile)
             return .stateWritten
         case .keyring(let keys, let file):
             do throws(DataDirectoryError) {

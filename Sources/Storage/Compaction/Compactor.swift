@@ -10,6 +10,8 @@ final class Compactor {
     /// The offset in the victim of the next record to move.
     private var position = 0
     private var debt = WorkDebt()
+    /// The segment number at which the next choice among cold segments begins.
+    private var coldCursor = 0
     /// The bytes written or removed in the last few seconds, as a sum that decays.
     private var recentBytes = 0
     /// The bytes of the records that have been moved since startup.
@@ -255,9 +257,28 @@ final class Compactor {
         let states = store.segments.states
         let busy = [store.evictionVictim, store.compressionVictim]
         let minDeadBytes = isCold && store.diskTier.loadsAllValues ? 0 : 1
-        return states.indices.filter {
-            !states[$0].isOpen && states[$0].deadBytes >= minDeadBytes
-                && states[$0].isCold == isCold && !busy.contains($0)
+        let candidates = isCold ? nextColdCandidates(in: store.segments) : store.segments.inMemory
+        return candidates.filter {
+            !states[$0].isOpen && states[$0].deadBytes >= minDeadBytes && !busy.contains($0)
         }.max { states[$0].deadShare < states[$1].deadShare }
+    }
+
+    /// Returns all cold segments of a short log. Those of a long one take turns, and each turn
+    /// includes a segment with at least the average share of dead bytes.
+    private func nextColdCandidates(in segments: borrowing SegmentTable) -> [Int] {
+        let states = segments.states
+        let average =
+            Double(segments.totals.coldDeadBytes) / Double(max(1, segments.totals.coldBytes))
+        var candidates: [Int] = []
+        var hasAverage = false
+        for _ in states.indices {
+            if hasAverage, candidates.count >= SegmentTable.maxColdCandidates { break }
+            let number = coldCursor % states.count
+            coldCursor = (number + 1) % states.count
+            guard states[number].isCold else { continue }
+            candidates.append(number)
+            if states[number].deadShare >= average { hasAverage = true }
+        }
+        return candidates
     }
 }

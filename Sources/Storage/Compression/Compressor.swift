@@ -307,10 +307,10 @@ final class Compressor {
         // A full compaction's old segments have expired values, which no dictionary may learn.
         let boundary = store.fullCompaction.boundary
         var oldest: Int?
-        for number in states.indices {
-            guard !states[number].isCold, states[number].serial >= boundary, number != busy,
-                isDue(states[number])
-            else { continue }
+        for number in store.segments.inMemory {
+            guard states[number].serial >= boundary, number != busy, isDue(states[number]) else {
+                continue
+            }
             if let oldest, states[oldest].queuePosition <= states[number].queuePosition { continue }
             oldest = number
         }

@@ -185,8 +185,8 @@ extension SegmentTable {
         var newBytes = 0
         var skippedBytes = 0
         var oldest: (new: Int?, main: Int?)
-        for number in states.indices
-        where states[number].holdsFullRecords && !states[number].isCold
+        for number in inMemory
+        where states[number].holdsFullRecords
             && !(isSpilling && states[number].queue == .unspillable)
         {
             let state = states[number]

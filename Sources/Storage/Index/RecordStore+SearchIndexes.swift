@@ -18,16 +18,17 @@ extension RecordStore {
     /// Returns a job for the segment with the most unindexed bytes, of the main queue first; nil if
     /// no segment is due or there is no memory for its index.
     package func nextToIndex() -> SegmentIndexingJob? {
-        guard indexReservation.isComplete else { return nil }
+        guard indexReservation.isComplete, MappingBudget.current.allows(.search) else { return nil }
         let compressesSmallQueue = Compressor.compressesSmallQueue(in: self)
         var best = (priority: 0, gain: 0, number: 0)
-        for (number, state) in segments.states.enumerated() {
+        for number in segments.indexCandidates {
+            let state = segments.states[number]
             let isLeaving =
                 state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
                 && (compressesSmallQueue || !state.isInSmallQueue)
             let priority = state.isInSmallQueue ? 0 : 1
             let gain = isLeaving ? 0 : gain(of: state)
-            if gain > 0, (priority, gain) > (best.priority, best.gain) {
+            if gain > 0, (priority, gain, -number) > (best.priority, best.gain, -best.number) {
                 best = (priority, gain, number)
             }
         }

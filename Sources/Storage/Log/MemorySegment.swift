@@ -11,24 +11,36 @@ package final class MemorySegment: @unchecked Sendable {
     let base: UnsafeMutableRawPointer
     /// The number of bytes available for records.
     package let capacity: Int
-    /// The size of the mapping in bytes, which is its memory use once all pages are touched.
+    /// The size of the records and the padding, in memory and in a file. It is a multiple of 4 KiB
+    /// on every machine, so that files do not depend on the size of its pages.
     package let footprint: Int
+    /// The mapped bytes before `base`.
+    private let lead: Int
     private let memoMapping = AtomicLazyReference<MemorySegment>()
 
     /// Zero bytes reserved after the last record, so that a SIMD load never reads past the mapping.
     package static let padding = 64
 
-    private static let pageSize = 4096
+    private static let unit = 4096
+    static let pageSize = Int(getpagesize())
+    /// The offset of the records in a log file. A segment begins at the same place in its page, so
+    /// that `remap` can map the file from its start if pages are larger than this.
+    private static let offsetInFile = 16 << 10
 
-    /// Maps `bytes` of anonymous memory, rounded up to the page size; nil if the mapping fails.
+    private var mapping: UnsafeMutableRawPointer { base - lead }
+    private var mappedBytes: Int { lead + footprint }
+
+    /// Maps `bytes` of anonymous memory, rounded up to whole pages; nil if the mapping fails.
     /// Pages are touched only as records are appended.
     package init?(bytes: Int, usesHugePages: Bool = true) {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
+        lead = Self.offsetInFile % Self.pageSize
         let address = mmap(
-            nil, footprint, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+            nil, lead + footprint, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
         guard let address, address != MAP_FAILED else { return nil }
-        base = address
+        base = address + lead
+        MappingBudget.segments.add(1, ordering: .relaxed)
         use(hugePages: usesHugePages)
     }
 
@@ -36,7 +48,7 @@ package final class MemorySegment: @unchecked Sendable {
     /// 4 KiB pages most accesses would also miss the TLB. The call has no effect where huge pages
     /// are unavailable.
     func use(hugePages: Bool) {
-        madvise(base, footprint, hugePages ? MADV_HUGEPAGE : MADV_NOHUGEPAGE)
+        madvise(mapping, mappedBytes, hugePages ? MADV_HUGEPAGE : MADV_NOHUGEPAGE)
     }
 
     /// Creates a segment backed by an unlinked file in `directory`, so that the kernel can page it
@@ -53,7 +65,9 @@ package final class MemorySegment: @unchecked Sendable {
         guard posix_fallocate(file, 0, off_t(footprint)) == 0 else { return nil }
         let address = mmap(nil, footprint, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0)
         guard let address, address != MAP_FAILED else { return nil }
+        lead = 0
         base = address
+        MappingBudget.segments.add(1, ordering: .relaxed)
     }
 
     /// Maps part of a file read-only from `offset`, to be paged in on demand; nil if the mapping
@@ -61,38 +75,46 @@ package final class MemorySegment: @unchecked Sendable {
     package init?(bytes: Int, of file: Int32, at offset: Int) {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
-        let address = mmap(nil, footprint, PROT_READ, MAP_SHARED, file, off_t(offset))
+        lead = offset % Self.pageSize
+        let address = mmap(nil, lead + footprint, PROT_READ, MAP_SHARED, file, off_t(offset - lead))
         guard let address, address != MAP_FAILED else { return nil }
-        base = address
+        base = address + lead
+        MappingBudget.segments.add(1, ordering: .relaxed)
     }
 
-    deinit { munmap(base, footprint) }
+    deinit {
+        munmap(mapping, mappedBytes)
+        MappingBudget.segments.subtract(1, ordering: .relaxed)
+    }
 
     /// The segment's memo, if a search has made one.
     var memo: RecordMemo? { memoMapping.load().map(RecordMemo.init) }
 
     func makeMemo() -> RecordMemo? {
-        memo
-            ?? MemorySegment(bytes: RecordMemo.size(forSegmentOf: footprint), usesHugePages: false)
-            .map {
-                RecordMemo(mapping: memoMapping.storeIfNil($0))
-            }
+        if let memo { return memo }
+        guard MappingBudget.current.allows(.search) else { return nil }
+        return MemorySegment(bytes: RecordMemo.size(forSegmentOf: footprint), usesHugePages: false)
+            .map { RecordMemo(mapping: memoMapping.storeIfNil($0)) }
     }
 
     /// Releases the segment's memory by mapping a file over it at the same address. The file must
     /// hold identical bytes at `offset`, so readers on any thread are unaffected. Returns false if
     /// the mapping fails.
     package func remap(to file: Int32, at offset: Int) -> Bool {
-        let address = mmap(base, footprint, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset))
-        guard address == base else { return false }
+        precondition(
+            offset % Self.pageSize == lead,
+            "offset \(offset) of a file is not \(lead) bytes into a page, as the segment is")
+        let address = mmap(
+            mapping, mappedBytes, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset - lead))
+        guard address == mapping else { return false }
         // Values spilled to disk are accessed randomly, so disable readahead.
-        madvise(base, footprint, MADV_RANDOM)
+        madvise(mapping, mappedBytes, MADV_RANDOM)
         return true
     }
 
     /// Drops the resident pages. The kernel keeps those of a file in its page cache while memory
     /// allows; other pages become zeros.
-    package func dropPages() { madvise(base, footprint, MADV_DONTNEED) }
+    package func dropPages() { madvise(mapping, mappedBytes, MADV_DONTNEED) }
 
     /// Releases the unused memory at the end of the segment. Keeps the huge pages that hold records
     /// up to `tail`, and the next one if appends will soon reach it.
@@ -110,6 +132,5 @@ package final class MemorySegment: @unchecked Sendable {
         UnsafeMutableRawBufferPointer(start: base, count: capacity)
     }
 
-    package static func footprint(of bytes: Int) -> Int { (bytes + pageSize - 1) & ~(pageSize - 1) }
-
+    package static func footprint(of bytes: Int) -> Int { (bytes + unit - 1) & ~(unit - 1) }
 }

@@ -39,6 +39,14 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// The category whose open segment is nearly full, so that its successor should be prefaulted.
     private var nearlyFull: SegmentCategory?
     private var usesHugePages = true
+    private var residents = SegmentNumbers()
+    private var coldWithoutIndex = SegmentNumbers()
+    /// The calls of `releaseIdleSpare` for which a failed mapping is still reported.
+    private var mappingFailureTicks = 0
+
+    /// The most cold segments among which compaction or indexing chooses, so that a choice costs the
+    /// same in a log of any length.
+    static let maxColdCandidates = 1024
 
     init(maxSegmentSize: Int, firstSegmentSize: Int) {
         self.maxSegmentSize = maxSegmentSize
@@ -49,8 +57,21 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     deinit { bases.pointers.deallocate() }
 
     /// Records larger than this get a dedicated segment, so that sealing a segment wastes little
-    /// space.
-    private var maxSharedRecordSize: Int { maxSegmentSize / 8 }
+    /// space. With many segments on disk, mappings are scarcer than that space.
+    private var maxSharedRecordSize: Int {
+        totals.count - inMemory.count < 1024 ? maxSegmentSize / 8 : maxSegmentSize / 4
+    }
+
+    /// The numbers of the segments that are not cold, in ascending order.
+    var inMemory: [Int] { residents.elements }
+
+    /// The numbers of the segments to consider for a new search index.
+    var indexCandidates: [Int] {
+        inMemory + coldWithoutIndex.elements.prefix(Self.maxColdCandidates)
+    }
+
+    /// What the last attempt to add a segment has lacked, if that was recent.
+    var shortage: Shortage? { mappingFailureTicks > 0 ? .mappings : segmentLog?.shortage }
 
     mutating func takeUpcomingPage() -> HugePageToPrefault? {
         guard usesHugePages else { return nil }
@@ -204,6 +225,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     mutating func attach(_ index: SerializedSearchIndex, to number: Int) {
         totals.searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
         states[number].searchIndex = index
+        classify(number)
         states[number].indexing.didAttachIndex()
         states[number].segment?.memo?.clear()
         setIndexedBytes(max(0, index.covered - states[number].deadBytes), of: number)
@@ -229,6 +251,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         states = [SegmentState()]
         bases.pointers.update(repeating: nil, count: basesCapacity)
         freeNumbers = []
+        residents = SegmentNumbers()
+        coldWithoutIndex = SegmentNumbers()
         spares = []
         open = InlineArray(repeating: 0)
         totals = SegmentTotals()
@@ -357,6 +381,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func add(
         _ segment: MemorySegment?, _ queue: SegmentCategory, _ mayUseReserve: Bool
     ) -> Int? {
+        mappingFailureTicks = segment == nil ? 100 : 0
         guard let segment else { return nil }
         lastSerial += 1
         if queue != .stubs, let segmentLog, !segmentLog.begin(lastSerial, segment) {
@@ -385,6 +410,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         states[number].queue = queue
         bases.pointers[number] = segment.base
         totals.count(states[number], by: 1)
+        classify(number)
         return number
     }
 
@@ -408,6 +434,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         bases.pointers[number] = nil
         freeNumbers.append(number)
         totals.count(state, by: -1)
+        classify(number)
         if !state.isCold, state.serial >= firstReusableSerial { retainAsSpare(state.segment) }
         auditTotals(after: state.serial)
     }
@@ -417,6 +444,14 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         totals.count(states[number], by: -1)
         body(&states[number])
         totals.count(states[number], by: 1)
+        classify(number)
+    }
+
+    private mutating func classify(_ number: Int) {
+        let isCold = states[number].isCold
+        let isIndexed = states[number].searchIndex?.covered == states[number].tail
+        residents.set(number, isMember: !isCold && !states[number].isFree)
+        coldWithoutIndex.set(number, isMember: isCold && !isIndexed)
     }
 
     /// Compares the totals with a recount, so rarely that each call costs about eight segments.
@@ -424,6 +459,10 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         costlyInvariant(
             serial % UInt64(states.count / 8 + 1) != 0 || totals == recountedTotals, rule: "W6",
             "the segments take \(recountedTotals), but are counted as \(totals)")
+        costlyInvariant(
+            serial % UInt64(states.count / 8 + 1) != 0
+                || inMemory == states.indices.filter { !states[$0].isFree && !states[$0].isCold },
+            "exactly the segments \(inMemory) are in memory")
     }
 
     private var recountedTotals: SegmentTotals {
@@ -467,6 +506,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// the unused pages of open segments, which may be reused spares. Call about ten times per
     /// second.
     mutating func releaseIdleSpare() {
+        mappingFailureTicks = max(0, mappingFailureTicks - 1)
         spareAge += 1
         guard spareAge == 51 else { return }
         for state in states where state.isOpen { state.segment?.releasePages(behind: state.tail) }

@@ -16,8 +16,8 @@ package protocol WriteAheadLogStorage: Sendable {
     func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool
     /// Whether the log recently failed to reserve space for a segment.
     var isOutOfSpace: Bool { get }
-    /// Whether the cause of `isOutOfSpace` is the limit on open files.
-    var isOutOfDescriptors: Bool { get }
+    /// The cause of `isOutOfSpace`.
+    var shortage: Shortage? { get }
     /// Like `begin`, but takes the space from the reserve that is set aside for removing data from
     /// a full disk (docs/design/storage.md).
     func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool
@@ -38,7 +38,7 @@ extension WriteAheadLogStorage {
 
     package func refillReserve() -> Bool { true }
 
-    package var isOutOfDescriptors: Bool { false }
+    package var shortage: Shortage? { isOutOfSpace ? .diskSpace : nil }
 
     package var isReserveLow: Bool { false }
 

@@ -42,10 +42,5 @@ extension RecordStore {
 
     /// Drops the process's resident pages of cold segments and file-backed search indexes. The
     /// kernel keeps them in its page cache while memory allows.
-    package func dropColdPages() {
-        for state in segments.states {
-            if state.isCold { state.segment?.dropPages() }
-            state.searchIndex?.dropPages()
-        }
-    }
+    package func dropColdPages() { diskTier.dropPages(of: segments) }
 }

@@ -25,7 +25,11 @@ final class DiskTier {
     private var readUpTo = 0
     /// The partition of each record found corrupt since the last `takeCorruptPartitions`.
     private var corruptPartitions: [Partition] = []
+    /// The segment number at which `dropPages` continues.
+    private var dropCursor = 0
 
+    /// The segments that one `dropPages` covers, with up to two system calls each.
+    private static let segmentsPerDrop = 2048
     /// How many bytes of a cold segment compaction checks at once for being in the page cache.
     private static let readaheadBytes = 256 << 10
 
@@ -54,6 +58,16 @@ final class DiskTier {
         KeyIndex.move(slot, to: stub)
         spilledValues += 1
         return true
+    }
+
+    /// Drops the resident pages of files. The segments of a long log take turns.
+    func dropPages(of segments: borrowing SegmentTable) {
+        for _ in 0..<min(segments.states.count, Self.segmentsPerDrop) {
+            dropCursor = (dropCursor + 1) % segments.states.count
+            let state = segments.states[dropCursor]
+            if state.isCold { state.segment?.dropPages() }
+            state.searchIndex?.dropPages()
+        }
     }
 
     func resetCounts() { spilledValues = 0 }

@@ -44,6 +44,8 @@ package struct DiskMetrics: Sendable {
     package var fullReason: String?
     /// Whether the limit on open files prevents it instead.
     package var isOutOfDescriptors = false
+    /// Whether the limit on memory mappings prevents it instead.
+    package var isOutOfMappings = false
 
     package init() {}
 }
