@@ -6,19 +6,21 @@ package struct StoreSlice {
     package let segments: [SegmentSnapshot]
     /// The number of partitions that it covers, of which the only one may be covered in part.
     package let partitionCount: Int
-    /// The size of the copied records; 0 if `segments` are those of the store.
+    /// The memory that the slice takes; 0 if `segments` are those of the store.
     package let copiedBytes: Int
     /// The bucket with which the next slice continues the partition; 0 if none is left.
     package var nextBucket = 0
 
     /// The number of buckets into which the hash of their keys divides a partition's documents.
     fileprivate static let bucketCount = 4096
+    /// The memory that the snapshot and the scan of a single record on disk take at most.
+    fileprivate static let bytesPerColdRecord = 2 << 10
 }
 
 extension RecordStore {
     /// Returns a slice that begins with the first of `partitions`, and has about `maxBytes`. Its
-    /// records are copied, so it keeps no segment in memory. Only a large partition that cannot be
-    /// divided gets an ordinary snapshot.
+    /// records are copied, so it keeps no segment in memory. Only a partition with a very large
+    /// document gets an ordinary snapshot.
     ///
     /// - Parameter firstBucket: The `nextBucket` of the previous slice.
     /// - Returns: Nil if the rest of a divided partition cannot be copied.
@@ -30,14 +32,14 @@ extension RecordStore {
         var count = 0
         for partition in partitions where size < maxBytes {
             let before = (count: records.count, size: size)
-            var hasColdRecords = false
+            var stubs: [RecordView] = []
             forEachRecord(in: partition) { indexed in
                 guard !indexed.isTombstone else { return }
                 if let record = fullRecordInMemory(of: indexed) {
                     records.append(record)
                     size += record.size
                 } else {
-                    hasColdRecords = true
+                    stubs.append(indexed)
                 }
             }
             guard size > 4 * maxBytes || firstBucket > 0 else {
@@ -45,9 +47,7 @@ extension RecordStore {
                 continue
             }
             guard count > 0 else {
-                // A file is searched by whole partitions.
-                let part =
-                    hasColdRecords ? nil : part(of: records, from: firstBucket, maxBytes: maxBytes)
+                let part = part(of: records + stubs, from: firstBucket, maxBytes: maxBytes)
                 return part ?? (firstBucket == 0 ? uncopiedSlice(partitionCount: 1) : nil)
             }
             records.removeLast(records.count - before.count)
@@ -97,10 +97,15 @@ extension RecordStore {
 
     /// Copies the next buckets of a partition's records. Returns nil instead of beginning a
     /// partition with a bucket of more than 16 slices.
+    ///
+    /// A record can move between memory and disk from one part to the next, so the buckets divide
+    /// the records on disk too. Each of those is searched in its file, as a snapshot of its own.
     private func part(of records: [RecordView], from first: Int, maxBytes: Int) -> StoreSlice? {
         let buckets = records.map { bucket(of: $0) }
         var sizes = [Int](repeating: 0, count: StoreSlice.bucketCount)
-        for (record, bucket) in zip(records, buckets) { sizes[bucket] += record.size }
+        for (record, bucket) in zip(records, buckets) {
+            sizes[bucket] += record.isStub ? StoreSlice.bytesPerColdRecord : record.size
+        }
         guard first > 0 || sizes.allSatisfy({ $0 <= 16 * maxBytes }) else { return nil }
         // Each part visits all records of the partition, so it is as large as a slice may be.
         var end = first
@@ -110,10 +115,21 @@ extension RecordStore {
             end += 1
         }
         let chosen = zip(records, buckets).filter { (first..<end).contains($1) }.map(\.0)
-        return copy(chosen, size: size).map {
+        let cold = chosen.filter(\.isStub).map { excerpt(of: $0) }
+        let copiedBytes = size - cold.count * StoreSlice.bytesPerColdRecord
+        return copy(chosen.filter { !$0.isStub }, size: copiedBytes).map {
             StoreSlice(
-                segments: $0, partitionCount: 1, copiedBytes: size, nextBucket: end % sizes.count)
+                segments: cold + $0, partitionCount: 1, copiedBytes: size,
+                nextBucket: end % sizes.count)
         }
+    }
+
+    private func excerpt(of stub: RecordView) -> SegmentSnapshot {
+        let state = segments.states[stub.coldAddress.segment]
+        guard let segment = state.segment, state.isCold else {
+            invariantFailure(rule: "D3", "the record at \(stub.coldAddress) is on disk")
+        }
+        return SegmentSnapshot(recordOf: stub, in: segment, serial: state.serial, dictionaries.all)
     }
 
     /// A chunk is in the bucket of its collection.

@@ -114,6 +114,68 @@ struct SpillTests {
         #expect(seen == count, "a search finds each record once")
     }
 
+    @Test("in a long log, values just above an eighth of a segment share their files", .long)
+    func longLog() {
+        var store = Self.store(FakeSegmentLog())
+        let value = [UInt8](repeating: 7, count: Self.limit / 480)
+        let count = 4000
+        // The second round makes compaction choose among more cold segments than it examines.
+        for (clock, step) in [(1, 1), (2, 2)] {
+            for number in stride(from: 0, to: count, by: step) {
+                #expect(Self.put(number, clock, value, in: &store) == .accepted)
+            }
+        }
+        while store.compact(budget: 1 << 20, now: GrepvineTime(milliseconds: 0)) > 0 {
+            store.drainUnpersisted { _, _, _ in }
+        }
+        let totals = store.segments.totals
+        #expect(totals.count < count / 2 && totals.coldDeadBytes * 4 < totals.coldBytes)
+        for number in 0..<count { #expect(Self.get(number, in: &store)?.value == value) }
+    }
+
+    @Test(
+        "the slices of a spilled partition have each key once, although records move between them")
+    func slices() throws {
+        var store = Self.store(FakeSegmentLog())
+        let keys = (0..<2000).map { GrepvineKey("{tag}\($0)") }
+        var clock: UInt64 = 0
+        func write(_ numbers: StrideTo<Int>, to store: inout RecordStore) {
+            for number in numbers {
+                clock += 1
+                let record = Record(
+                    key: keys[number],
+                    version: GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 2),
+                    value: Self.value(number, 1))
+                let hash = store.hash(of: record.key)
+                let outcome = record.encoded().withUnsafeBytes {
+                    store.merge(RecordView(start: $0.baseAddress!), hash: hash)
+                }
+                #expect(outcome == .accepted)
+                store.drainUnpersisted { _, _, _ in }
+            }
+        }
+        write(stride(from: 0, to: keys.count, by: 1), to: &store)
+        let partitions: ArraySlice<Partition> = [Partition(of: keys[0])]
+        var found: [GrepvineKey] = []
+        var coldRecords = 0
+        var bucket = 0
+        repeat {
+            let next = store.slice(of: partitions, from: bucket, maxBytes: 64 << 10)
+            let slice = try #require(next)
+            #expect((1...256 << 10).contains(slice.copiedBytes))
+            write(stride(from: bucket % 11, to: keys.count, by: 11), to: &store)
+            for segment in slice.segments {
+                segment.forEachRecord { record in
+                    found.append(GrepvineKey(Array(record.key)))
+                    if segment.isCold { coldRecords += 1 }
+                    return segment.isIntact(record)
+                }
+            }
+            bucket = slice.nextBucket
+        } while bucket > 0
+        #expect(found.sorted() == keys.sorted() && coldRecords > keys.count / 2)
+    }
+
     @Test("a spilled value keeps its stamp")
     func stamp() {
         var store = Self.store(FakeSegmentLog())

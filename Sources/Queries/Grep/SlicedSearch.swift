@@ -9,9 +9,9 @@ import GrepvineStorage
 /// delivered when the pass has ended. If some had to be dropped, another pass follows.
 ///
 /// A record stays in its partition wherever compaction moves it, so a pass sees each once. Slices
-/// share no scan, because two of them can be different parts of one partition. A partition with
-/// spilled values or a very large document cannot be divided; it is searched in an ordinary
-/// snapshot, and the search fails if it loses that one too.
+/// share no scan, because two of them can be different parts of one partition. A partition with a
+/// very large document cannot be divided; it is searched in an ordinary snapshot, and the search
+/// fails if it loses that one too.
 struct SlicedSearch {
     private struct Hit {
         let position: GrepPosition

@@ -19,22 +19,28 @@ package struct SegmentSnapshot: Sendable {
     /// The dictionaries of the entire store, for a `RecordDecompressor`.
     package let dictionaries: [ValueDictionary]
     package let zoneMap: ZoneMap
+    /// Where the snapshot begins in its segment, if it shows only a part.
+    var excerptOffset: Int?
+
+    @inline(__always)
+    private var base: UnsafeMutableRawPointer { segment.base + (excerptOffset ?? 0) }
 
     /// Returns whether both snapshots show the same segment with the same live records.
     package func hasSameRecords(as other: SegmentSnapshot) -> Bool {
         segment === other.segment && tail == other.tail && dead == other.dead
+            && excerptOffset == other.excerptOffset
     }
 
     /// This snapshot without its index, for a search that must scan every record.
     package var withoutIndex: SegmentSnapshot {
         SegmentSnapshot(
             segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold,
-            dictionaries: dictionaries, zoneMap: zoneMap)
+            dictionaries: dictionaries, zoneMap: zoneMap, excerptOffset: excerptOffset)
     }
 
     /// The encoded records up to the tail, including headers. Valid while the snapshot is retained.
     package var bytes: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(start: segment.base, count: tail)
+        UnsafeRawBufferPointer(start: base, count: tail)
     }
 
     /// Returns the record that starts at `offset`. If disk corruption has made its length unknown,
@@ -44,7 +50,7 @@ package struct SegmentSnapshot: Sendable {
         precondition(
             offset >= 0 && offset < tail,
             "record offset \(offset) is outside the segment's \(tail) bytes")
-        let record = RecordView(start: UnsafeRawPointer(segment.base + offset))
+        let record = RecordView(start: UnsafeRawPointer(base + offset))
         guard !isCold || record.hasPlausibleHeader && record.size <= tail - offset else {
             return .corruptSentinel
         }
@@ -60,11 +66,11 @@ package struct SegmentSnapshot: Sendable {
     /// Starts loading `lines` cache lines from `offset`, which may be past the tail.
     @inline(__always)
     func prefetch(at offset: Int, lines: Int) {
-        for line in 0..<lines { grepvine_prefetch(segment.base + offset + line &* 64) }
+        for line in 0..<lines { grepvine_prefetch(base + offset + line &* 64) }
     }
 
-    /// Returns the segment's memo, or nil if it cannot be mapped.
-    package func makeMemo() -> RecordMemo? { segment.makeMemo() }
+    /// Returns the segment's memo, or nil for an excerpt and if it cannot be mapped.
+    package func makeMemo() -> RecordMemo? { excerptOffset == nil ? segment.makeMemo() : nil }
 
     package func isDead(at offset: Int) -> Bool { dead.contains(offset) }
 
@@ -113,7 +119,7 @@ package struct SegmentSnapshot: Sendable {
 
 extension SerializedSearchIndex {
     /// The number of pages that `isResident` looks up in the page cache; 0 for an index in memory.
-    package var filePages: Int { footprint == 0 ? bytes.count / 4096 + 1 : 0 }
+    package var filePages: Int { footprint == 0 ? bytes.count / MemorySegment.pageSize + 1 : 0 }
 
     /// Whether the index is in memory or in the page cache, so that reading it does not block.
     package var isResident: Bool {
@@ -122,6 +128,19 @@ extension SerializedSearchIndex {
 }
 
 extension SegmentSnapshot {
+    /// Creates the snapshot of one record in a cold segment, without reading its file.
+    init(
+        recordOf stub: RecordView, in segment: MemorySegment, serial: UInt64,
+        _ dictionaries: [ValueDictionary]
+    ) {
+        var zoneMap = ZoneMap()
+        zoneMap.insert(stub, at: 0)
+        self.init(
+            segment: segment, tail: stub.size, dead: DeadRecordBitmap(), index: nil, serial: serial,
+            isCold: true, dictionaries: dictionaries, zoneMap: zoneMap,
+            excerptOffset: stub.coldAddress.offset)
+    }
+
     /// Creates the snapshot of a new segment that is not part of the store; nil if it cannot be
     /// mapped. The records have `size` bytes together.
     init?(copying records: [RecordView], size: Int, _ dictionaries: [ValueDictionary]) {
