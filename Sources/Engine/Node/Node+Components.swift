@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineQueries
 import GrepvineReplication
@@ -68,6 +69,7 @@ extension Node {
         leave(visit(&tracker))
 
         // The order of the rest does not matter.
+        leave(visit(&deletePacer))
         leave(visit(&access))
         leave(visit(&indexer))
         leave(visit(&memoryMonitor))
@@ -171,6 +173,17 @@ extension TombstoneGC: NodeComponent {
         }
         if node.context.configuration.plantedBugs.contains(.ageBasedPurge) {
             node.tombstoneGC.purgeByAge(node.context, node.replica)
+        }
+    }
+}
+
+extension DeletePacer: NodeComponent {
+    static func tick(in node: Node) {
+        while let next = node.deletePacer.takeReady(node.context, node.replica) {
+            node.call(in: node.context.spans.span(of: next.client.request)) {
+                let mutation = Mutation(.delete, level: next.client.level)
+                node.begin(mutation, for: next.client, after: next.written)
+            }
         }
     }
 }

@@ -226,13 +226,22 @@ extension Node {
         let mutation = Mutation(change, expiration, level: level)
         var client = ClientWrite(id, key, level, retrying: retrying, until: end)
         client.reportsExistence = reportsExistence
-        if retrying == nil, context.needsRound(mutation, for: client) {
+        if case .delete = change, retrying == nil, !context.needsRound(mutation, for: client),
+            deletePacer.delays(client, after: written, context, replica)
+        {
+            return
+        }
+        begin(mutation, for: client, after: written)
+    }
+
+    func begin(_ mutation: Mutation, for client: ClientWrite, after written: GrepvineVersion) {
+        let key = client.key
+        if client.version == nil, context.needsRound(mutation, for: client) {
             atomicCommands.execute(QueuedCommand(mutation, for: client), on: key, context, replica)
-        } else if reportsExistence {
+        } else if client.reportsExistence {
             reads.beginOnGeneralPath(
-                key, level: level, atLeast: written, projection: .header, purpose: .delete(client),
-                deadline: end,
-                context, replica)
+                key, level: client.level, atLeast: written, projection: .header,
+                purpose: .delete(client), deadline: client.deadline, context, replica)
         } else {
             writes.beginPlainWrite(mutation, for: client, context, replica)
         }

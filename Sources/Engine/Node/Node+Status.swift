@@ -46,7 +46,7 @@ extension Node {
     /// Whether any read, write or atomic command is still waiting for its outcome.
     package var hasRequestsInFlight: Bool {
         reads.count > 0 || writes.hasWaitingClients || atomicCommands.count > 0
-            || transactions.hasRequestsInFlight
+            || transactions.hasRequestsInFlight || !deletePacer.isEmpty
     }
 
     /// The reason why the node is not ready to serve requests; nil if it is ready.

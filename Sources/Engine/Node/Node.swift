@@ -29,6 +29,7 @@ package final class Node {
 
     package internal(set) var writes: WritePath
     package internal(set) var reads: ReadPath
+    var deletePacer = DeletePacer()
     /// Serves Swift clients that contact the owners of a key directly.
     var directClientHandler = DirectClientHandler()
     /// Serves the batched replica requests of peers.

@@ -46,6 +46,37 @@ struct FullCacheOperationTests {
         #expect(remedies.map { $0 == NodeContext.diskRemedy } == [false, true, false])
     }
 
+    @Test("the error for another member without mappings names that limit")
+    func outOfMappings() {
+        let cluster = ThreeNodeCluster()
+        var disk = DiskMetrics()
+        disk.isOutOfMappings = true
+        cluster.nodes[1].node.context.metrics.disk = disk
+        cluster.advance(.milliseconds(200))
+        _ = cluster.exchange()
+        let message = cluster.nodes[0].node.context.outOfSpace(on: cluster.nodes[1].node.id).message
+        #expect(message.contains("vm.max_map_count") && !message.contains("max-memory"))
+    }
+
+    @Test("a full node delays a burst of deletes of absent keys, and refuses none", .long)
+    func deletesOfAbsentKeys() {
+        let client = TestRedisClient(Self.smallNode(.noeviction))
+        for key in 0..<100 { _ = client.call("SET", "k\(key)", Self.value) }
+        // Their tombstones take twice the room that there is for them.
+        let count = 4000
+        let padding = String(repeating: "x", count: 150)
+        let deletes = (0..<count).flatMap { TestRedisClient.command(["DEL", "\(padding)\($0)"]) }
+        var replies = client.send(deletes)
+        let other = TestRedisClient(client.test, id: 10)
+        #expect(!client.session.isIdle && other.call("DEL", "k0") == ":1\r\n")
+        for _ in 0..<300 where client.unread > 0 || !client.session.isIdle {
+            client.test.advance(.milliseconds(100))
+            replies += client.proceed()
+        }
+        let isComplete = replies == String(repeating: ":0\r\n", count: count)
+        #expect(isComplete, "\(replies.suffix(300))")
+    }
+
     @Test("CONFIG SET does not turn on eviction while another member has spilled values")
     func spilledValues() {
         let cluster = ThreeNodeCluster()
