@@ -43,8 +43,13 @@ struct ZoneRoutingTests {
     @Test("an increment and a delete are one request each, to the owner in the client's zone")
     func atomicCommands() async throws {
         try await withZones(client: "c") { client, cluster in
-            // The scripted nodes refuse atomic commands.
-            _ = await thrown { try await client.strings.increment("k") }
+            cluster.nodes[2].onRequest { exchange in
+                guard case .atomic = exchange.request else {
+                    return .reply(.written(FakeCluster.receipt))
+                }
+                return .reply(.atomic(.integer(1), FakeCluster.version))
+            }
+            try await client.strings.increment("k")
             try await client.strings.delete("k")
             let requests = cluster.nodes.map { node in
                 node.dataRequests.filter { if case .settings = $0 { false } else { true } }
