@@ -5,6 +5,49 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+/// Narrows a context, which has the system's policy, to the versions and ciphers that both the
+/// system and Grepvine allow, in Grepvine's order. Returns 1 unless none is left.
+static inline int grepvine_tls_tighten(SSL_CTX *context) {
+    if (SSL_CTX_get_security_level(context) < 2) SSL_CTX_set_security_level(context, 2);
+    STACK_OF(SSL_CIPHER) *allowed = sk_SSL_CIPHER_dup(SSL_CTX_get_ciphers(context));
+    int result = allowed
+        && SSL_CTX_set_cipher_list(context, "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20") == 1
+        && SSL_CTX_set_ciphersuites(
+               context,
+               "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256")
+            == 1;
+    // The names of the common ciphers, for TLS 1.2 and 1.3.
+    char ciphers[512] = "", suites[512] = "";
+    STACK_OF(SSL_CIPHER) *wanted = SSL_CTX_get_ciphers(context);
+    for (int index = 0; result && index < sk_SSL_CIPHER_num(wanted); index++) {
+        const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(wanted, index);
+        for (int other = 0; other < sk_SSL_CIPHER_num(allowed); other++) {
+            if (sk_SSL_CIPHER_value(allowed, other) != cipher) continue;
+            char *names = SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any ? suites : ciphers;
+            if (names[0]) OPENSSL_strlcat(names, ":", sizeof ciphers);
+            OPENSSL_strlcat(names, SSL_CIPHER_get_name(cipher), sizeof ciphers);
+            break;
+        }
+    }
+    sk_SSL_CIPHER_free(allowed);
+    // A version without a cipher must not be negotiated. A bound of 0 is none.
+    long lowest = ciphers[0] ? TLS1_2_VERSION : TLS1_3_VERSION;
+    long highest = SSL_CTX_get_max_proto_version(context);
+    if (!suites[0] && (highest == 0 || highest > TLS1_2_VERSION)) highest = TLS1_2_VERSION;
+    if (SSL_CTX_get_min_proto_version(context) > lowest) {
+        lowest = SSL_CTX_get_min_proto_version(context);
+    }
+    if (highest != 0 && highest < lowest) {
+        ERR_new();
+        ERR_set_error(ERR_LIB_SSL, SSL_R_NO_CIPHERS_AVAILABLE, 0);
+        return 0;
+    }
+    return result && SSL_CTX_set_min_proto_version(context, lowest) == 1
+        && SSL_CTX_set_max_proto_version(context, highest) == 1
+        && SSL_CTX_set_ciphersuites(context, suites) == 1
+        && (!ciphers[0] || SSL_CTX_set_cipher_list(context, ciphers) == 1);
+}
+
 /// Creates a context for both ends of a connection, without certificates. Returns null on failure.
 static inline SSL_CTX *grepvine_tls_context_create(void) {
     SSL_CTX *context = SSL_CTX_new(TLS_method());
@@ -24,32 +67,30 @@ static inline SSL_CTX *grepvine_tls_context_create(void) {
     X509_VERIFY_PARAM_set_hostflags(
         parameters, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     X509_VERIFY_PARAM_set_flags(parameters, X509_V_FLAG_PARTIAL_CHAIN);
-    if (SSL_CTX_get_security_level(context) < 2) SSL_CTX_set_security_level(context, 2);
-    if (SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1
-        && SSL_CTX_set_cipher_list(context, "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20") == 1
-        && SSL_CTX_set_ciphersuites(
-               context,
-               "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256")
-            == 1) {
-        return context;
-    }
+    if (grepvine_tls_tighten(context)) return context;
     SSL_CTX_free(context);
     return 0;
 }
 
-/// Trusts the certificates in PEM text. Returns 1 if it has any.
+/// Trusts the certificates in PEM text, and names them in the request for a client's certificate,
+/// so that a client offers no unrelated one. Returns 1 if the text has any.
 static inline int grepvine_tls_trust(SSL_CTX *context, BIO *text) {
     STACK_OF(X509_INFO) *items = PEM_X509_INFO_read_bio(text, 0, 0, (void *)"");
     int count = 0;
+    long name_bytes = 0;
     for (int index = 0; index < sk_X509_INFO_num(items); index++) {
         X509 *certificate = sk_X509_INFO_value(items, index)->x509;
         if (!certificate) continue;
-        if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context), certificate) != 1) {
+        if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context), certificate) != 1
+            || SSL_CTX_add_client_CA(context, certificate) != 1) {
             count = 0;
             break;
         }
+        name_bytes += 2 + i2d_X509_NAME(X509_get_subject_name(certificate), 0);
         count++;
     }
+    // A list that is too long for the client or for its field would fail every handshake.
+    if (name_bytes > 16 << 10) SSL_CTX_set_client_CA_list(context, 0);
     sk_X509_INFO_pop_free(items, X509_INFO_free);
     return count > 0;
 }
