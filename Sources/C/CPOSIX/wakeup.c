@@ -1,5 +1,6 @@
-// Signalling and clearing a wakeup, which are the same for a counter and for a pipe.
+// Signalling, clearing and awaiting a wakeup, which are the same for a counter and for a pipe.
 #include "platform.h"
+#include <poll.h>
 
 int grepvine_wakeup_signal(struct grepvine_wakeup wakeup) {
     uint64_t one = 1;
@@ -16,4 +17,12 @@ int grepvine_wakeup_clear(struct grepvine_wakeup wakeup) {
     do received = read(wakeup.reader, signals, sizeof signals);
     while (received < 0 && errno == EINTR);
     return received < 0 && errno != EAGAIN ? -errno : 0;
+}
+
+int grepvine_wakeup_wait(int reader, int milliseconds) {
+    struct pollfd entry = {.fd = reader, .events = POLLIN};
+    int count = poll(&entry, 1, milliseconds);
+    // poll fails while the limit on open files is 0. A pause keeps the caller from spinning.
+    if (count < 0 && errno != EINTR && milliseconds != 0) poll(NULL, 0, 10);
+    return count > 0;
 }

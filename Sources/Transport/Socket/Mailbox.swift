@@ -1,3 +1,5 @@
+import CPOSIX
+
 /// A bounded multi-producer, single-consumer message queue between threads. Wakeups are coalesced,
 /// and the consumer takes all pending messages with one lock acquisition by swapping arrays.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
@@ -80,13 +82,10 @@ extension Mailbox {
     ///
     /// - Parameter idle: Called after each second without messages.
     package func serve(idle: () -> Void = {}, _ body: ([Message]) -> Void) {
-        guard let poller = try? Poller(capacity: 1),
-            (try? poller.add(wakeup.descriptor, token: 0, interest: .read)) != nil
-        else { return }
         var batch: [Message] = []
         var isLast = false
         while !isLast {
-            if (try? poller.wait(timeout: .seconds(1))) == 0 { idle() }
+            if grepvine_wakeup_wait(wakeup.descriptor, 1000) == 0 { idle() }
             wakeup.clear()
             isLast = hasClosed
             drain(into: &batch)

@@ -65,6 +65,9 @@ int grepvine_wakeup_create(struct grepvine_wakeup *wakeup);
 void grepvine_wakeup_destroy(struct grepvine_wakeup wakeup);
 int grepvine_wakeup_signal(struct grepvine_wakeup wakeup);
 int grepvine_wakeup_clear(struct grepvine_wakeup wakeup);
+/// Blocks until `reader` is readable, `milliseconds` have passed (never, if negative) or a signal
+/// is handled. Returns 1 in the first case, otherwise 0. It needs no poller, which could be refused.
+int grepvine_wakeup_wait(int reader, int milliseconds);
 
 // TCP, non-blocking and close-on-exec.
 int grepvine_listen(const struct grepvine_address *address, int backlog);
