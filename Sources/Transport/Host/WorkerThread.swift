@@ -17,11 +17,6 @@ package final class WorkerThread: @unchecked Sendable {
         }
     }
 
-    package init(_ name: String, body: @escaping @Sendable () -> Void) {
-        let code = Self.create(&thread, StartArguments(name, body))
-        precondition(code == 0, "pthread_create: error \(-code)")
-    }
-
     /// Returns nil if the system cannot create a thread.
     package init?(ifPossible name: String, body: @escaping @Sendable () -> Void) {
         guard Self.create(&thread, StartArguments(name, body)) == 0 else { return nil }
