@@ -72,7 +72,8 @@ struct CallTimeoutTests {
             // Less than the configuration's, so that a request with that one stands out.
             try await call(numbers.with(timeout: .seconds(100)))
             let deadlines = node.data[before...].map(\.header.deadline)
-            let (first, last) = (try #require(deadlines.first), try #require(deadlines.last))
+            let first = try #require(deadlines.first)
+            let last = try #require(deadlines.last)
             #expect(deadlines.allSatisfy { $0 <= 100_000 }, "\(deadlines)")
             #expect(last + Self.pause - 1 <= first, "\(deadlines)")
         }

@@ -86,7 +86,8 @@ struct KeyspaceContractTests {
     @Test("an invalidated value is absent for every call", arguments: Backend.allCases)
     func invalidation(_ backend: Backend) async throws {
         try await with(backend) { fixture in
-            let (writer, numbers) = (fixture.numbers(.init(tags: ["a"])), fixture.numbers())
+            let writer = fixture.numbers(.init(tags: ["a"]))
+            let numbers = fixture.numbers()
             for id in 1...9 { try await writer.set(id, 50) }
             try await numbers.increment(1)
             try await numbers.update(2) { $0.map { $0 + 1 } }
@@ -251,7 +252,8 @@ struct KeyspaceContractTests {
     @Test("mistakes have the same errors", arguments: Backend.allCases)
     func errors(_ backend: Backend) async throws {
         try await with(backend) { fixture in
-            let (strings, numbers) = (fixture.client.strings, fixture.numbers())
+            let strings = fixture.client.strings
+            let numbers = fixture.numbers()
             try await strings.set(["n:1": "one", "n:2": "\(Int64.max)", "n:3": "+3"])
                 .throwIfFailed()
             let large = [UInt8](repeating: 7, count: (8 << 20) + 1)

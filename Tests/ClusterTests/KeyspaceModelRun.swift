@@ -67,7 +67,8 @@ struct KeyspaceModelRun<Value: ModelValue> {
     /// Makes some calls. After an error of the client, the model no longer applies.
     mutating func run(steps: Int) async throws {
         for _ in 0..<steps {
-            let (id, policy) = (pick(ids), randomPolicy())
+            let id = pick(ids)
+            let policy = randomPolicy()
             let call = pick(Call.allCases + [.set, .set, .setIf, .compute, .invalidate])
             history.append("\(call) \(id) with \(policy)")
             try await make(call, id, policy, keyspace(policy))
