@@ -130,6 +130,32 @@ struct TaggedSearchTests {
         }
     }
 
+    @Test(
+        "a value that is replaced during a search is found if it still matches",
+        arguments: [false, true])
+    func replaced(wasInvalidated: Bool) async throws {
+        try await withSingleNode { client in
+            let items = client.keyspace("item:", of: String.self, id: Int.self)
+            func store(_ value: (Int) -> String) async throws {
+                let values = Dictionary(uniqueKeysWithValues: (0..<300).map { ($0, value($0)) })
+                try await items.with(tags: ["all"]).set(values).throwIfFailed()
+            }
+            try await store { _ in "old lamp" }
+            var lines: [Int?: String] = [:]
+            for try await hit in items.grep("lamp").hits {
+                // The nodes have found the last hits, but the client has not checked them yet.
+                if lines.isEmpty {
+                    if wasInvalidated { try await client.invalidate(tag: "all") }
+                    try await store { $0 == 9 ? "chair" : "new lamp" }
+                }
+                lines[items.id(of: hit.key)] = hit.lines[0].text
+            }
+            #expect(lines.count == 299)
+            #expect(lines[9] == nil)
+            #expect(lines[99] == "new lamp")
+        }
+    }
+
     @Test("a deletion by prefix removes invalidated values without counting them")
     func prefix() async throws {
         try await withSingleNode { client in

@@ -31,6 +31,8 @@ final class CheckedSearch {
     }
 
     private static let maxSurplus = 16 << 10
+    /// How often a value that keeps changing is searched again, before it counts as missed.
+    private static let maxRenewals = 8
 
     /// - Parameter admits: Whether the hit of a key is wanted at all.
     init(
@@ -50,7 +52,8 @@ final class CheckedSearch {
         let (hits, end) = try await round.execution.next(upTo: SearchMatch.batchSize)
         var matches = try await operations.matches(among: hits.filter { admits($0.key) })[...]
         for hit in hits {
-            let match = matches.first?.hit.key == hit.key ? matches.removeFirst() : nil
+            var match = matches.first?.hit.key == hit.key ? matches.removeFirst() : nil
+            if let outdated = match, outdated.isOutdated { match = try await renewed(outdated) }
             let size = query.output == .lines ? hit.matchingLines : 1
             let lacking = room - round.kept
             if lacking > 0 { round.exactLimit += match == nil ? size : min(size, lacking) }
@@ -68,6 +71,38 @@ final class CheckedSearch {
         isEmpty = isEmpty && found.isEmpty
         if let end { endRound(with: end) }
         return found
+    }
+
+    /// Searches a value that has been replaced since its hit. Returns nil if it no longer matches.
+    private func renewed(_ outdated: SearchMatch) async throws -> SearchMatch? {
+        let key = outdated.hit.key
+        // The key is the first of those that begin with it.
+        var search = query
+        search.keyPrefix = key.bytes
+        search.order = .key
+        search.cursor = nil
+        search.limit = query.limit.map { _ in outdated.hit.matchingLines }
+        for _ in 0..<Self.maxRenewals {
+            guard let hit = try await firstHit(of: search), hit.key == key,
+                let match = try await operations.matches(among: [hit]).first
+            else { return nil }
+            // A value without tags may change all the time, and none of its versions is invalid.
+            if !match.isOutdated || !match.hasTags && !outdated.hasTags { return match }
+        }
+        counted.missing.append(Partition(of: key))
+        counted.reasons.insert(.stale)
+        return nil
+    }
+
+    private func firstHit(of search: GrepQuery) async throws -> GrepHit? {
+        let execution = operations.grep(search).execution()
+        while true {
+            let (hits, end) = try await execution.next(upTo: 1)
+            if let hit = hits.first { return hit }
+            guard let end else { continue }
+            if !end.coversAllPartitions { counted = end.including(counted) }
+            return nil
+        }
     }
 
     private func startRound(limit: Int?) {

@@ -9,6 +9,15 @@ struct SearchMatch {
     let hit: GrepHit
     /// The value without its tags, or the root of a collection; nil for the name of a tag or lease.
     let entry: StoredEntry?
+    var hasTags = false
+
+    /// Whether the hit has lines of a value that has been replaced, and may have been invalid.
+    var isOutdated: Bool {
+        guard let entry, hit.version != entry.version, !entry.contentType.isCollection else {
+            return false
+        }
+        return !hit.lines.allSatisfy { entry.value.dropFirst($0.offset).starts(with: $0.bytes) }
+    }
 
     /// The number of values that are read at once.
     static let batchSize = 256
@@ -65,8 +74,8 @@ extension KeyOperations {
         let valid = try await current(stored)
         return hits.compactMap { hit in
             guard keys.contains(hit.key) else { return SearchMatch(hit: hit, entry: nil) }
-            guard let entry = valid[hit.key], hit.describes(entry) else { return nil }
-            return SearchMatch(hit: hit, entry: entry)
+            let hasTags = stored[hit.key]?.needsNoCheck == false
+            return valid[hit.key].map { SearchMatch(hit: hit, entry: $0, hasTags: hasTags) }
         }
     }
 }
@@ -88,13 +97,5 @@ extension GrepQuery {
     /// Whether the results depend on the bytes of values, which those of a listing do not.
     fileprivate var readsValues: Bool {
         selectsByContent || target != .keys && (output != .keysWithoutMatch || timeField != nil)
-    }
-}
-
-extension GrepHit {
-    /// Whether the hit shows nothing of a value that has been replaced, and may have been invalid.
-    fileprivate func describes(_ entry: StoredEntry) -> Bool {
-        version == entry.version || entry.contentType.isCollection
-            || lines.allSatisfy { entry.value.dropFirst($0.offset).starts(with: $0.bytes) }
     }
 }
