@@ -49,4 +49,23 @@ struct HealthTests {
             #expect(failures.map { $0?.code } == [code, code, code, code])
         }
     }
+
+    @Test("a hung seed does not turn a refused token into an outage")
+    func refusalBesideHungSeed() async throws {
+        let hung = try FakeNode(1)
+        let refusing = try FakeNode(2)
+        defer { for node in [hung, refusing] { node.stop() } }
+        hung.onHello(.noReply)
+        refusing.onHello(.reject(.notApplied(.unauthenticated, "refused")))
+        var configuration = GrepvineClientConfiguration(seeds: [hung.address, refusing.address])
+        configuration.connectTimeout = .seconds(3600)
+        try await withGrepvineClient(configuration) { client in
+            let strings = client.strings.with(timeout: .milliseconds(300))
+            while await thrown({ try await strings.get("k") })?.code != .unauthenticated {
+                try Task.checkCancellation()
+            }
+            let failure = await thrown { try await strings.getOrCompute("k") { "computed" } }
+            #expect(failure?.code == .unauthenticated)
+        }
+    }
 }
