@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 import Testing
 
 @testable import Grepvine
@@ -198,6 +199,18 @@ struct TaggedKeyspaceTests {
             #expect(try await [compute(3), compute(4)] == [[3], [3]])
             try await client.invalidate(tag: "row")
             #expect(try await [compute(5, invalidates: true), compute(6)] == [[5], [6]])
+        }
+    }
+
+    @Test("a tag without a record may have been invalidated during a long computation")
+    func purgedTag() async throws {
+        try await withSingleNode { client throws in
+            func generations(since start: Instant) async throws -> Generations {
+                try await KeyOperations(client)
+                    .generations(of: [TagKey.named("row")], unchangedSince: start)
+            }
+            #expect(try await generations(since: SystemClock.instant() - .seconds(3)).isEmpty)
+            #expect(try await generations(since: SystemClock.instant()).count == 1)
         }
     }
 

@@ -104,12 +104,12 @@ final class TagSightings: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - change: `version`, or the version of the missing tag if `version` has just replaced it.
-    ///   - age: The age of `change` according to its timestamp.
+    ///   - minAge: The time that has certainly passed since `change`.
     func note(
         _ tag: GrepvineKey, _ version: GrepvineVersion, changedBy change: GrepvineVersion,
-        age: Duration
+        minAge: Duration
     ) -> Instant {
-        var since = SystemClock.instant() - max(.zero, age.clamped - VersionClock.tolerance)
+        var since = SystemClock.instant() - max(.zero, minAge.clamped)
         return lock.withLock {
             if let seen = latest[tag], seen.version == version || seen.version == change {
                 since = min(since, seen.validSince)
@@ -126,9 +126,21 @@ extension GrepvineClient {
         _ tag: GrepvineKey, _ version: GrepvineVersion, replacing replaced: GrepvineVersion? = nil
     ) -> Instant {
         let change = replaced ?? version
-        // A test's clock jumps, so its timestamps say nothing about the time that has passed.
-        let age = memory == nil || change == .zero ? clusterTime - change.clock.wall : .zero
-        return flights.tagSightings.note(tag, version, changedBy: change, age: age)
+        var minAge = clusterTime - change.clock.wall - VersionClock.tolerance
+        if memory != nil {
+            // A test's clock jumps, so its timestamps say nothing about the time that has passed.
+            if change != .zero { minAge = .zero }
+        } else if change == .zero || change.isUpperBound {
+            // The tag has no record, which is also the case once its tombstone has been purged.
+            minAge = min(minAge, minTombstoneLifetime)
+        }
+        return flights.tagSightings.note(tag, version, changedBy: change, minAge: minAge)
+    }
+
+    /// The time for which nodes keep a tombstone under the highest pressure (docs/design/deletion.md).
+    private var minTombstoneLifetime: Duration {
+        let eviction = knownTopology?.settings.values["eviction"]
+        return eviction == "volatile-s3fifo" ? .milliseconds(500) : .seconds(2)
     }
 
     /// Makes all values with this tag absent for every keyspace, including those whose computation
