@@ -65,6 +65,29 @@ extension ComputeTests {
         }
     }
 
+    @Test(
+        "a closure's result is stored just after another client has invalidated its tag",
+        arguments: [false, true])
+    func recomputedAtOnce(isBatch: Bool) async throws {
+        try await withClients { first, second in
+            let numbers = first.keyspace(of: Int.self)
+            try await numbers.with(tags: ["row"]).set("k", 1)
+            try await second.invalidate(tag: "row")
+            if isBatch {
+                _ = try await numbers.getOrCompute(["k"]) { _, entries in
+                    entries["k"] = .init(tags: ["row"])
+                    return ["k": 2]
+                }
+            } else {
+                _ = try await numbers.getOrCompute("k") { entry in
+                    entry.tags = ["row"]
+                    return 2
+                }
+            }
+            #expect(try await numbers.get("k") == 2)
+        }
+    }
+
     @Test("a tag invalidates the near cache of another client")
     func tagInNearCache() async throws {
         try await withClients { first, _ in

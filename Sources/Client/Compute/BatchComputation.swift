@@ -119,6 +119,8 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             if let problem = rules.problem { throw problem }
             if !replaced.isEmpty || !absent.isEmpty {
                 generations = try await operations.generationsForWrite(of: rules.tags.keys)
+                await operations.anticipate(
+                    entries.values.flatMap(\.formerTags), besides: generations)
             }
         } catch let failure as GrepvineError {
             try tolerate(failure)

@@ -49,6 +49,9 @@ struct CheckedEntry: Sendable {
 
     var ifValid: CheckedEntry? { state == .valid ? self : nil }
 
+    /// The tags of an invalidated value, which its successor probably has too.
+    var formerTags: [GrepvineKey] { state == .invalidated ? Array(header.generations.keys) : [] }
+
     /// The entry, or nil if the key is absent for a keyspace.
     var current: StoredEntry? { state == .valid ? entry : nil }
 }

@@ -49,6 +49,8 @@ struct Computation<Value: Sendable>: Sendable {
     private var ownPlaceholder: GrepvineVersion?
     /// The generations of the keyspace's tags from before `compute` started.
     private var generations: Generations = [:]
+    /// The tags of the invalidated value that the computation replaces.
+    private var formerTags: [GrepvineKey] = []
 
     private var operations: KeyOperations { KeyOperations(client) }
 
@@ -84,11 +86,14 @@ struct Computation<Value: Sendable>: Sendable {
 
     /// Returns the key's value as soon as this or another client has computed it.
     ///
-    /// - Parameter isAbsent: Whether the caller has found no record of a value.
-    mutating func fill(isAbsent: Bool, detach: @escaping FlightTable.Detach) async -> Outcome {
+    /// - Parameter found: The record that the caller has found and cannot use, if there was one.
+    mutating func fill(replacing found: CheckedEntry?, detach: @escaping FlightTable.Detach) async
+        -> Outcome
+    {
+        formerTags = found?.formerTags ?? []
         let outcome: Outcome
         do {
-            outcome = try await poll(isAbsent: isAbsent, detach)
+            outcome = try await poll(isAbsent: found == nil, detach)
         } catch let failure as GrepvineError where client.computes(despite: failure) {
             outcome = Outcome(CacheFailure(cause: failure))
         } catch {
@@ -316,6 +321,7 @@ extension Computation {
     {
         if case .none = claim {} else if !state.hasValue { ownPlaceholder = state.version }
         generations = try await operations.generationsForWrite(of: rules.tags.keys)
+        await operations.anticipate(formerTags, besides: generations)
         guard !Task.isCancelled else { return Outcome(CancellationError()) }
         let start = SystemClock.instant()
         let (work, result) = self.start(isStored: true)

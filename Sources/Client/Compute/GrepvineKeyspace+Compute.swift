@@ -184,14 +184,13 @@ extension Computation {
         }
         if found?.state == .valid { client.instruments?.increment(.unreadableValues) }
         client.instruments?.increment(.computeMisses)
-        let isAbsent = found == nil
         func flight(until deadline: Instant) async throws -> Outcome {
             try await client.flights.outcome(
                 .computation(isOptional: rules.isOptional), of: lookup, as: Value.self,
                 until: deadline
             ) { detach in
                 var computation = self
-                return await computation.fill(isAbsent: isAbsent, detach: detach)
+                return await computation.fill(replacing: found, detach: detach)
             }
         }
         guard rules.lastValue(of: found, at: client.clusterTime) != nil else {

@@ -50,6 +50,12 @@ extension KeyOperations {
         return existing.merging(created.mapValues(\.generation)) { $1 }
     }
 
+    /// Notes the generations of tags that a computation may add, so that an invalidation just before
+    /// its start does not keep it from storing. A failure has no other effect than that.
+    func anticipate(_ tags: [GrepvineKey], besides known: Generations) async {
+        _ = try? await generationsForWrite(of: Array(Set(tags).subtracting(known.keys)))
+    }
+
     /// Returns the generations of tags that a computation has named only after it had begun, except
     /// for those that may have been invalidated since its start (rule C7).
     func generations(of tags: [GrepvineKey], unchangedSince start: Instant) async throws
