@@ -230,6 +230,16 @@ struct TaggedKeyspaceTests {
         }
     }
 
+    @Test("an increment does not count on from a value with a stamp", arguments: [[], ["t"]])
+    func stampedCounter(tags: [String]) async throws {
+        try await withSingleNode { client in
+            try await KeyOperations(client).execute(
+                AtomicCommand(setting: Array("40".utf8), .json, .never, stamp: 7), on: "n")
+            let numbers = client.keyspace(of: Int.self).with(tags: tags)
+            for count in Int64(1)...3 { #expect(try await numbers.increment("n") == count) }
+        }
+    }
+
     @Test("no write of a Redis client to the expiry or the name revives a value")
     func redisWrites() async throws {
         try await withSingleNode { client in

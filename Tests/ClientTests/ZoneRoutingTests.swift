@@ -1,7 +1,8 @@
-import Grepvine
 import GrepvineTransport
 import TestSupport
 import Testing
+
+@testable import Grepvine
 
 @Suite("A client with a zone")
 struct ZoneRoutingTests {
@@ -49,6 +50,7 @@ struct ZoneRoutingTests {
                 }
                 return .reply(.atomic(.integer(1), FakeCluster.version))
             }
+            client.flights.plainCounters.insert("k")
             try await client.strings.increment("k")
             try await client.strings.delete("k")
             let requests = cluster.nodes.map { node in

@@ -92,6 +92,8 @@ final class FlightTable: @unchecked Sendable {
     private var nextClockCheck: Instant?
 
     let tagSightings = TagSightings()
+    /// The keys that an increment has found to have neither a stamp nor a header.
+    let plainCounters = RecentKeys()
 
     private static let clockCheckInterval = Duration.seconds(60)
 

@@ -167,7 +167,7 @@ extension GrepvineKeyspace {
         let key = key(for: id)
         let operations = operations.started()
         return try await client.observe(.increment) {
-            if rules.tags.isEmpty {
+            if rules.tags.isEmpty, try await operations.isPlainCounter(key) {
                 if case .at = lifetime { try await operations.synchronizeClock(by: key) }
                 let now = client.clusterTime
                 let ttl = lifetime.expiry(at: now).map {
@@ -178,7 +178,7 @@ extension GrepvineKeyspace {
                 } catch let failure as GrepvineError
                     where failure.code == .badRequest && failure.isDefinite
                 {
-                    // A counter with a header is no integer to the nodes.
+                    // A counter that has gained a header is no integer to the nodes.
                     guard try await operations.latestEntry(of: key, rules.tags)?.form != nil
                     else { throw failure }
                 }
@@ -270,6 +270,21 @@ extension KeyOperations {
         if reply == .null { return nil }
         _ = try reply.lastOfBatch()
         return GrepvineWriteReceipt(version: version)
+    }
+
+    /// Whether the nodes may add to a key as it is stored. They would make a stamped value valid.
+    /// No keyspace writes a stamp, so only a client's first increment of a key reads it.
+    fileprivate func isPlainCounter(_ key: GrepvineKey) async throws -> Bool {
+        let counters = client.flights.plainCounters
+        if counters.contains(key) { return true }
+        do {
+            let stored = try await client.perform(readCall(key, ReadOptions(level: .quorum)))
+            guard stored?.needsNoCheck != false else { return false }
+        } catch let failure as GrepvineError where failure.code == .permissionDenied {
+            // A user may be allowed to count, and nothing else.
+        }
+        counters.insert(key)
+        return true
     }
 
     fileprivate func increment(_ key: GrepvineKey, by amount: Int64, creatingWith ttl: Duration?)
