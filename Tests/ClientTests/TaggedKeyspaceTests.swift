@@ -269,6 +269,28 @@ struct TaggedKeyspaceTests {
         }
     }
 
+    @Test(
+        "a followed grep has the same hit in a value with tags as in one without",
+        arguments: [#"{"a":"lamp"}"#, "[\n\"lamp\"]", #""lamp""#, "a\nlamp", "lamp\n"])
+    func follow(value: String) async throws {
+        try await withSingleNode { client in
+            let isText = value.first?.isLetter == true
+            let plain = client.keyspace(of: String.self, contentType: isText ? .text : .json)
+            var hits: [GrepHit] = []
+            for try await event in plain.follow(GrepQuery("lamp"), from: .existing) {
+                if event == .endOfExisting {
+                    try await plain.with(tags: ["lamp"]).set("other", "[1]")
+                    try await plain.with(tags: ["lamp"]).set("tagged", value)
+                    try await plain.set("plain", value)
+                }
+                if case .update(let hit) = event { hits.append(hit) }
+                if hits.count == 2 { break }
+            }
+            #expect(Set(hits.map(\.key)) == ["plain", "tagged"])
+            #expect(hits[0].lines == hits[1].lines && hits.map(\.matches) == [1, 1])
+        }
+    }
+
     @Test("a value that cannot be decoded does not hide the others of a batch")
     func undecodable() async throws {
         try await withSingleNode { client in

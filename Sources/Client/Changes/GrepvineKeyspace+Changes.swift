@@ -72,7 +72,7 @@ extension GrepvineKeyspace {
         return Feed<GrepHit>(client: client, query: followed, retryFor: retryFor) {
             if case .hit(let hit) = $0 { hit.decoded() } else { nil }
         } check: { [client] in
-            try await KeyOperations(client, consistency: .quorum).withoutInvalidHits($0)
+            try await KeyOperations(client, consistency: .quorum).checkedHits($0)
         }
     }
 
@@ -119,19 +119,32 @@ extension KeyOperations {
         return events
     }
 
-    /// Removes the hits in keys whose stored value is invalid.
-    fileprivate func withoutInvalidHits(_ events: [ChangeEvent]) async throws -> [ChangeEvent] {
-        func key(of event: ChangeEvent) -> GrepvineKey? {
-            if case .hit(let hit) = event { hit.key } else { nil }
+    /// Removes the headers from hits, and the hits in keys whose stored value is invalid.
+    fileprivate func checkedHits(_ events: [ChangeEvent]) async throws -> [ChangeEvent] {
+        var latest: [GrepvineKey: GrepvineVersion] = [:]
+        for case .hit(let hit) in events {
+            latest[hit.key] = max(hit.version, latest[hit.key] ?? .zero)
         }
-        let reads = Set(events.compactMap(key)).map {
-            (key: $0, request: TypedRequest.entry(of: $0, .quorum))
+        // A hit can arrive before its write has reached a quorum.
+        let reads = latest.map {
+            (key: $0, request: TypedRequest.entry(of: $0, .quorum, atLeast: $1))
         }
         var stored: [GrepvineKey: StoredEntry] = [:]
-        for (key, result) in try await client.send(reads, stopsAtFailure: true, timeout: nil) {
+        for (key, result) in try await client.send(reads, timeout: nil) {
+            if case .failure(let failure) = result, failure.code == .stale { continue }
             stored[key] = try result.get()
         }
-        let valid = try await current(stored)
-        return events.filter { key(of: $0).map { stored[$0] == nil || valid[$0] != nil } ?? true }
+        let checked = try await checked(byKey: stored.filter { !$0.value.needsNoCheck })
+        return events.compactMap { event in
+            guard case .hit(let packed) = event else { return event }
+            let hit = packed.decoded()
+            // The hit of a version with tags cannot be checked once that has been replaced.
+            guard let found = checked[hit.key], let whole = stored[hit.key] else {
+                return stored[hit.key]?.version != hit.version && hit.showsHeader ? nil : event
+            }
+            guard found.state == .valid, whole.version == hit.version else { return nil }
+            return hit.withoutHeader(of: found, storedBytes: whole.value.count)
+                .map { .hit(PackedHit(0, of: HitList([$0]))) }
+        }
     }
 }
