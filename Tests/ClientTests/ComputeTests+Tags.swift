@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import Testing
 
 @testable import Grepvine
@@ -168,6 +169,26 @@ extension ComputeTests {
             gate.add(())
             _ = try await later?.value
         }
+    }
+
+    @Test("a batch ends its claim to a key that it has not filled", arguments: [false, true])
+    func claimOfBatch(fails: Bool) async throws {
+        let client = GrepvineClient.inMemory()
+        let numbers = client.keyspace(of: Int.self, policy: .init(notFoundTTL: .seconds(600)))
+        _ = try await numbers.getOrCompute("known") { nil }
+        try await numbers.delete("known")
+        _ = try? await numbers.getOrCompute(["new", "known"]) { _ in
+            if fails { throw CancellationError() }
+            return [:]
+        }
+        let operations = KeyOperations(client)
+        for key in ["new", "known"] as [GrepvineKey] {
+            let placeholder = try await operations.execute(AtomicCommand(.inspect), on: key).version
+            let look = AtomicCommand(.acquire(holder: 0, ttl: .zero, replacing: nil))
+            let marker = PlaceholderClaim.end(of: placeholder).placeholder
+            #expect(try await operations.execute(look, on: key).reply == .text("\(marker)"))
+        }
+        #expect(try await numbers.getOrCompute("known") { Int?.some(1) } == 1)
     }
 
     @Test("quick computations of two clients run once, although they take no lease")

@@ -127,8 +127,12 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             replaced = [:]
             absent = []
         }
-        let placeholders = try await send(
-            absent.map { ($0, .sharedPlaceholder) }, accepting: [.ok, .null])
+        let replies = try await replies(to: absent.map { ($0, .sharedPlaceholder) })
+        let placeholders = replies.filter { [.ok, .null].contains($1.reply) }.mapValues(\.version)
+        /// Returns those of the latest placeholders that this call has written.
+        func own(_ latest: Versions) -> Versions {
+            latest.filter { replies[$0]?.reply == .ok || placeholders[$0] != $1 }
+        }
         let renewal = Task { await renew(placeholders) }
         defer { renewal.cancel() }
         let isStored = !replaced.isEmpty || !placeholders.isEmpty
@@ -137,12 +141,17 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         do {
             results = try await client.compute(isStored: isStored) { try await compute(missing) }
         } catch {
+            renewal.cancel()
+            await endClaims(own(await renewal.value))
             guard let last = await lastValues(of: missing, after: error) else { throw error }
             return values.merging(last) { $1 }
         }
         renewal.cancel()
-        let versions = replaced.merging(await renewal.value) { $1 }
-        try await store(results, over: versions, generations, since: start)
+        let latest = await renewal.value
+        var claims = own(latest)
+        try await store(
+            results, over: replaced.merging(latest) { $1 }, generations, since: start, &claims)
+        await endClaims(claims)
         return values.merging(results.map { ($0.key, $0.value) }) { $1 }
     }
 
@@ -180,9 +189,34 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         return placeholders
     }
 
+    /// Tells the calls for one key that they need not wait for the writer of these placeholders.
+    private func endClaims(_ placeholders: Versions) async {
+        let holder = UInt64.random(in: 1 ... .max)
+        func acquire(replacing marker: GrepvineVersion?) -> ComputeCommand {
+            .acquire(holder: holder, ttl: PlaceholderClaim.lifetime, replacing: marker)
+        }
+        guard
+            let first = try? await replies(
+                to: placeholders.keys.map { ($0, acquire(replacing: nil)) })
+        else { return }
+        // A lease record may still hold the result of an earlier placeholder.
+        let markers = first.compactMapValues { outcome -> GrepvineVersion? in
+            guard case .bytes(let text) = outcome.reply else { return nil }
+            return GrepvineVersion(String(decoding: text, as: UTF8.self))
+        }
+        let earlier = markers.filter { key, marker in
+            placeholders[key].map { marker.clock < $0.clock } == true
+        }
+        let second = try? await send(earlier.map { ($0, acquire(replacing: $1)) })
+        let held = placeholders.filter { first[$0.key]?.reply == .ok || second?[$0.key] != nil }
+        _ = try? await send(
+            held.map { ($0, .release(holder: holder, PlaceholderClaim.end(of: $1))) })
+    }
+
+    /// - Parameter claims: The versions that others would take for a running computation.
     private func store(
         _ results: [Computed], over versions: Versions, _ generations: Generations,
-        since start: Instant
+        since start: Instant, _ claims: inout Versions
     ) async throws {
         let storable = results.filter { versions[$0.key] != nil }
         var known = generations
@@ -211,22 +245,30 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         do {
             let stored = try await send(steps)
             client.instruments?.increment(.unstoredComputations, by: results.count - stored.count)
-            for (key, version) in stored { operations.session?.record(version, of: key) }
+            let now = client.clusterTime
+            for case (let key, .fill(_, let value)) in steps {
+                guard let version = stored[key] else { continue }
+                operations.session?.record(version, of: key)
+                claims[key] = PlaceholderClaim.remains(after: value, at: now) ? version : nil
+            }
         } catch let error as GrepvineError {
             throw error.with(.partial)
         }
     }
 
-    /// Sends one step for each key, and returns the versions of those with an accepted reply.
-    private func send(
-        _ steps: [(GrepvineKey, ComputeCommand)], accepting replies: [CommandReply] = [.ok]
-    )
-        async throws -> Versions
+    /// Sends one step for each key, and returns the versions of those whose reply is OK.
+    private func send(_ steps: [(GrepvineKey, ComputeCommand)]) async throws -> Versions {
+        try await replies(to: steps).filter { $1.reply == .ok }.mapValues(\.version)
+    }
+
+    /// Sends one step for each key, and returns the outcomes of those that have not failed.
+    private func replies(to steps: [(GrepvineKey, ComputeCommand)]) async throws
+        -> [GrepvineKey: (reply: CommandReply, version: GrepvineVersion)]
     {
         let items = steps.map {
             (key: $0, request: TypedRequest.outcome(of: AtomicCommand($1), on: $0))
         }
-        var versions: Versions = [:]
+        var outcomes: [GrepvineKey: (reply: CommandReply, version: GrepvineVersion)] = [:]
         var failure: GrepvineError? = nil
         // A full cluster will not have room soon.
         let results = try await client.send(
@@ -235,14 +277,13 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             switch result {
             case .success((.error(let text, let code), _)):
                 failure = GrepvineError(reply: text, code, isDefinite: true)
-            case .success(let (reply, version)):
-                if replies.contains(reply) { versions[key] = version }
+            case .success(let outcome): outcomes[key] = outcome
             case .failure(let error):
                 if !error.isRetryable { try tolerate(error) }
                 failure = error
             }
         }
         if let failure { client.log("computed-value-not-stored", failure) }
-        return versions
+        return outcomes
     }
 }

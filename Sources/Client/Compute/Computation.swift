@@ -79,8 +79,6 @@ struct Computation<Value: Sendable>: Sendable {
 
     /// How long a computation runs without the lease.
     private static var leaseDelay: Duration { .milliseconds(50) }
-    /// How long others wait for the writer of a placeholder to take the lease.
-    private static var claimLifetime: Duration { .milliseconds(400) }
     /// The holder under which a client looks at the lease record, with a lease of no length.
     private static var onlooker: UInt64 { 0 }
 
@@ -228,9 +226,9 @@ struct Computation<Value: Sendable>: Sendable {
     /// Whether the writer of a new placeholder may be computing, and have yet to take the lease.
     private mutating func isClaimed(_ state: KeyState) async throws -> Bool {
         guard !state.hasValue, state.version.isComputeBallot, otherHolders.isEmpty,
-            age(of: state.version) < Self.claimLifetime
+            age(of: state.version) < PlaceholderClaim.lifetime
         else { return false }
-        let limit = defersUntil ?? SystemClock.instant() + Self.claimLifetime
+        let limit = defersUntil ?? SystemClock.instant() + PlaceholderClaim.lifetime
         defersUntil = limit
         guard SystemClock.instant() < limit else { return false }
         let step = try await send(.acquire(holder: Self.onlooker, ttl: .zero, replacing: nil))
@@ -432,11 +430,8 @@ extension Computation {
                 guard value != nil || mayHoldLease else { break }
                 let step = try await send(.fill(ifVersion: state.version, stored))
                 guard step.reply == .ok else { break }
-                // A value that expires at once leaves what looks like a new placeholder.
-                let now = client.clusterTime
-                let expiry = stored.map { $0.expiration.expiry(at: now) } ?? now
-                let isBrief = expiry.map { $0 - now < Self.claimLifetime } ?? false
-                ownPlaceholder = isBrief ? step.version : nil
+                let isClaim = PlaceholderClaim.remains(after: stored, at: client.clusterTime)
+                ownPlaceholder = isClaim ? step.version : nil
                 guard value == nil else { return Outcome(value, step.version, validAt: checkedAt) }
                 if let ttl = rules.notFoundTTL {
                     let marker = Self.marker(of: step.version, generations)
@@ -503,10 +498,9 @@ extension Computation {
     /// found" result. It tells others that they need not wait for the placeholder's writer.
     mutating func release(leaving result: ComputeCommand.NotFound? = nil) async {
         var result = result
-        if result == nil, let own = ownPlaceholder, age(of: own) < Self.claimLifetime {
+        if result == nil, let own = ownPlaceholder, age(of: own) < PlaceholderClaim.lifetime {
             if !mayHoldLease { _ = await acquireLate() }
-            let marker = GrepvineVersion(clock: own.clock, origin: ~own.origin)
-            result = .init(placeholder: marker, ttl: Self.claimLifetime)
+            result = PlaceholderClaim.end(of: own)
         }
         ownPlaceholder = nil
         guard mayHoldLease else { return }
