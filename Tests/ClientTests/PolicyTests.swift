@@ -81,6 +81,19 @@ struct PolicyTests {
         }
     }
 
+    @Test("a last value hides no refusal that the closure has met")
+    func refusal() async throws {
+        let numbers = numbers(.init(expiration: .after(.seconds(60)), staleIfError: .seconds(600)))
+        try await numbers.set(1, 7)
+        clock.advance(by: .seconds(60))
+        let refusal = GrepvineError.neverStarted
+        #expect(
+            await thrown { try await numbers.getOrCompute(1) { () -> Int in throw refusal } }
+                == refusal)
+        #expect(
+            await thrown { try await numbers.getOrCompute([1]) { _ in throw refusal } } == refusal)
+    }
+
     @Test("an invalidated last value needs the policy's consent", arguments: [false, true])
     func invalidatedLastValue(isServed: Bool) async throws {
         let numbers = numbers(

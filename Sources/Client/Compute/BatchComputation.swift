@@ -159,7 +159,9 @@ private struct BatchComputation<Value: Sendable>: Sendable {
     private func lastValues(of keys: [GrepvineKey], after error: any Error) async
         -> [GrepvineKey: Value]?
     {
-        guard rules.policy.staleIfError > .zero, !Task.isCancelled else { return nil }
+        guard rules.policy.staleIfError > .zero, !Task.isCancelled,
+            (error as? GrepvineError)?.isRefusal != true
+        else { return nil }
         let reader = KeyOperations(client, consistency: .quorum)
         guard let entries = try? await reader.checked(byKey: reader.entries(of: keys)) else {
             return nil
