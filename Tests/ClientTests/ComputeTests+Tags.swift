@@ -191,6 +191,24 @@ extension ComputeTests {
         #expect(try await numbers.getOrCompute("known") { Int?.some(1) } == 1)
     }
 
+    @Test("a slow computation takes the lease although its first attempt has met an onlooker")
+    func leaseAfterOnlooker() async throws {
+        let clock = GrepvineTestClock()
+        let client = GrepvineClient.inMemory(clock: clock)
+        @Sendable func look(for ttl: Duration) async throws -> CommandReply {
+            let look = AtomicCommand(.acquire(holder: 0, ttl: ttl, replacing: nil))
+            return try await KeyOperations(client).execute(look, on: "k").reply
+        }
+        #expect(try await look(for: .milliseconds(1)) == .ok)
+        let value = try await client.strings.getOrCompute("k") {
+            try await Task.sleep(for: .milliseconds(100))
+            clock.advance(by: .milliseconds(1))
+            try await until { try await look(for: .zero) != .ok }
+            return "v"
+        }
+        #expect(value == "v")
+    }
+
     @Test("quick computations of two clients run once, although they take no lease")
     func quickComputations() async throws {
         try await withClients { first, second in

@@ -324,23 +324,24 @@ extension Computation {
         let start = SystemClock.instant()
         let (work, result) = self.start(isStored: true)
         defer { work.cancel() }
-        var leasedAt: Instant?
+        var renewal: Task<Never, any Error>?
+        defer { renewal?.cancel() }
+        var needsLease = false
         switch claim {
-        case .lease(let since): leasedAt = since
-        case .placeholder:
-            if await result.wait(until: start + Self.leaseDelay) == nil, !Task.isCancelled {
-                leasedAt = await acquireLate()
-            }
+        case .lease(let since): renewal = startRenewing(from: since)
+        case .placeholder: needsLease = await result.wait(until: start + Self.leaseDelay) == nil
         case .none: break
         }
-        let renewal = leasedAt.map { start in Task { [self] in try await keepRenewing(from: start) }
-        }
-        defer { renewal?.cancel() }
         var isOutdated = false
         var placedAt = state.hasValue ? nil : state.sentAt
         let firstRead = state.sentAt
         var state = state
         while true {
+            // An attempt can fail, or meet the record of an onlooker whose node's clock is ahead.
+            if needsLease, !isOutdated, !Task.isCancelled {
+                renewal = await acquireLate().map { startRenewing(from: $0) }
+                needsLease = renewal == nil && otherHolders.isEmpty
+            }
             let check =
                 SystemClock.instant() + Self.interval(since: start, within: Self.checkIntervals)
             switch await result.wait(until: min(check, start + timeLimit)) {
@@ -487,9 +488,9 @@ extension Computation {
     }
 
     /// Renews the lease until the task is cancelled or the lease is lost.
-    private func keepRenewing(from start: Instant) async throws -> Never {
+    private func startRenewing(from start: Instant) -> Task<Never, any Error> {
         let command = AtomicCommand(.renew(holder: holder, ttl: leaseTTL))
-        try await client.keepRenewing(key, with: command, leaseTTL, from: start)
+        return Task { try await client.keepRenewing(key, with: command, leaseTTL, from: start) }
     }
 
     /// Releases the lease if this client may hold it. After two failures, the lease expires.
