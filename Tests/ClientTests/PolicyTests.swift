@@ -81,6 +81,15 @@ struct PolicyTests {
         }
     }
 
+    @Test("the last value is returned also if no result could have been stored")
+    func lastValueWithoutStore() async throws {
+        let numbers = numbers(.init(expiration: .after(.seconds(60)), staleIfError: .seconds(600)))
+        try await numbers.set(1, 7)
+        clock.advance(by: .seconds(60))
+        let unstorable = numbers.with(policy: .init(expiration: .after(.zero)))
+        #expect(try await unstorable.getOrCompute(1) { () -> Int in throw Outage() } == 7)
+    }
+
     @Test("a last value hides no refusal that the closure has met")
     func refusal() async throws {
         let numbers = numbers(.init(expiration: .after(.seconds(60)), staleIfError: .seconds(600)))

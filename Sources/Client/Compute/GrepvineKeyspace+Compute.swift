@@ -156,12 +156,11 @@ extension GrepvineKeyspace {
             client: client, lookup: read, rules: rules,
             timeLimit: max(timeout, client.configuration.computeTimeout), compute: compute)
         let outcome: FlightTable.Outcome
-        do {
-            if let problem = rules.problem { throw CacheFailure(cause: problem) }
-            let entry = try found.mapError(CacheFailure.init).get()
+        switch found {
+        case .success(let entry):
             outcome = try await computation.outcome(replacing: entry, until: deadline)
-        } catch let failure as CacheFailure {
-            return try await computation.value(despite: failure.cause, until: deadline)
+        case .failure(let failure):
+            outcome = try await computation.outcome(despite: failure, until: deadline)
         }
         operations.session?.record(outcome.version, of: read.key)
         return try outcome.value(as: Value.self)
@@ -174,7 +173,9 @@ extension Computation {
         -> Outcome
     {
         // A valid value that can be read and was no hit is stale.
-        if let found = found?.ifValid, let value = rules.value(of: found.entry) {
+        if rules.problem == nil, let found = found?.ifValid,
+            let value = rules.value(of: found.entry)
+        {
             client.instruments?.increment(.computeStaleHits)
             client.flights.refresh(key) {
                 var computation = self
@@ -185,12 +186,17 @@ extension Computation {
         if found?.state == .valid { client.instruments?.increment(.unreadableValues) }
         client.instruments?.increment(.computeMisses)
         func flight(until deadline: Instant) async throws -> Outcome {
-            try await client.flights.outcome(
-                .computation(isOptional: rules.isOptional), of: lookup, as: Value.self,
-                until: deadline
-            ) { detach in
-                var computation = self
-                return await computation.fill(replacing: found, detach: detach)
+            do {
+                if let problem = rules.problem { throw CacheFailure(cause: problem) }
+                return try await client.flights.outcome(
+                    .computation(isOptional: rules.isOptional), of: lookup, as: Value.self,
+                    until: deadline
+                ) { detach in
+                    var computation = self
+                    return await computation.fill(replacing: found, detach: detach)
+                }
+            } catch let failure as CacheFailure {
+                return try await outcome(despite: failure.cause, until: deadline)
             }
         }
         guard rules.lastValue(of: found, at: client.clusterTime) != nil else {
@@ -200,7 +206,7 @@ extension Computation {
         let limit = min(slowAt ?? deadline, deadline)
         do {
             return try await flight(until: limit)
-        } catch  where !(error is CacheFailure) && !Task.isCancelled {
+        } catch  where !Task.isCancelled {
             if let last = await lastOutcome(after: error) { return last }
             guard limit < deadline, limit <= SystemClock.instant() else { throw error }
             return try await flight(until: deadline)
@@ -221,8 +227,8 @@ extension Computation {
 
     /// Computes a value without the cluster. A fenced caller shares no such computation, which may
     /// be older than its fence, and a client that has shut down has none to share.
-    fileprivate func value(despite failure: GrepvineError, until deadline: Instant) async throws
-        -> Value?
+    fileprivate func outcome(despite failure: GrepvineError, until deadline: Instant) async throws
+        -> Outcome
     {
         if !KeyOperations.isFenced {
             do {
@@ -231,11 +237,12 @@ extension Computation {
                     until: deadline
                 ) { _ in
                     await runUncached(after: failure, until: SystemClock.instant() + timeLimit)
-                }.value(as: Value.self)
+                }
             } catch is CacheFailure {}
         }
         let outcome = await runUncached(after: failure, until: deadline)
         try Task.checkCancellation()
-        return try outcome.value(as: Value.self)
+        try outcome.check()
+        return outcome
     }
 }
