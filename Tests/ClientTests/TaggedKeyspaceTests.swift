@@ -225,7 +225,8 @@ struct TaggedKeyspaceTests {
                 #expect(try await reader.setExpiration(of: 7, to: .after(.seconds(60))) == nil)
             }
             let stored = try #require(try await operations.entry(of: "price:7"))
-            try await client.allKeys.set("price:8", stored.portable.value)
+            try await client.allKeys(writing: .json).set("price:8", stored.portable.value)
+            #expect(try await operations.entry(of: "price:8")?.contentType == .json)
             #expect(try await Self.untagged(client).get(8) == nil)
         }
     }

@@ -318,8 +318,16 @@ extension GrepvineClient {
     public var bytes: GrepvineKeyspace<String, [UInt8]> { GrepvineKeyspace(self, .bytes) }
 
     /// All keys, with their values as bytes. A write stores a `TagHeader` as one.
-    package var allKeys: GrepvineKeyspace<GrepvineKey, [UInt8]> {
-        GrepvineKeyspace(self, .verbatim)
+    package var allKeys: GrepvineKeyspace<GrepvineKey, [UInt8]> { allKeys(writing: .bytes) }
+
+    /// Like `allKeys`, with a content type. Any other keyspace would hide the header of a copied value
+    /// behind an empty one, and so make an invalidated value valid.
+    package func allKeys(writing type: GrepvineContentType?)
+        -> GrepvineKeyspace<GrepvineKey, [UInt8]>
+    {
+        var codec = GrepvineCodec.verbatim
+        codec.contentType = type ?? codec.contentType
+        return GrepvineKeyspace(self, codec)
     }
 }
 
