@@ -23,6 +23,7 @@ struct CandidateQueue {
     /// The local state of one step. It holds no references, which would be counted for each record.
     struct Step {
         fileprivate let screen: ValueScreen?
+        private let replaced: TaggedRecords
         fileprivate let keepsMisses: Bool
         fileprivate let isUnfiltered: Bool
         private let base: UnsafeRawPointer
@@ -41,6 +42,7 @@ struct CandidateQueue {
         ) {
             // A record on disk must be verified first.
             screen = segment.isCold ? nil : scanner.nextScreen()
+            replaced = scanner.replaced
             keepsMisses = scanner.inspectsMisses
             self.isUnfiltered = isUnfiltered
             base = segment.bytes.baseAddress.unsafelyUnwrapped
@@ -83,7 +85,9 @@ struct CandidateQueue {
             var candidate = Candidate(record: record, forms: forms, slicedDocument: slicedDocument)
             let size = record.size
             room &-= size
-            if isString, let screen, let forms, forms != .encoded, slicedDocument == nil {
+            if isString, let screen, let forms, forms != .encoded, slicedDocument == nil,
+                replaced.isEmpty || replaced.isDisjoint(with: TaggedRecords(of: record))
+            {
                 candidate.first = screen.firstMatch(in: record.inlineValue, forms)
                 candidate.screen = screen.identity
                 if candidate.first == nil, !keepsMisses {

@@ -41,6 +41,8 @@ struct DocumentScanner {
     private var screen: ValueScreen
     /// Whether the pattern is matched against the stored values.
     private let usesScreen: Bool
+    /// The kinds of records that are not searched as they are stored.
+    let replaced: TaggedRecords
     private var times: RecordTimeReader?
     /// The keys of the chunks that may match, including chunks that no root names. They are not
     /// decoded here; each collection is searched when its hit is built.
@@ -132,12 +134,13 @@ struct DocumentScanner {
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
         pathCost = isCostly ? Self.pollInterval / 4 : 0
         elementPrefilter = matcher.elementPrefilter
-        usesScreen = !ignoresValues && !target.isListing && task.query.effectiveTagView == nil
+        usesScreen = !ignoresValues && !target.isListing
         reportsUnrecognized = matcher.reported.contains(.unrecognized)
         sparesUnread = task.query.sparesUnread
         isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
-        locator.tagReader = task.query.effectiveTagView.map(TagViewReader.init)
+        locator.tagReader = TagViewReader(task.query)
+        replaced = locator.tagReader?.replaced ?? []
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         let output = task.query.output
         countsLines = requiresMatchingLine || isText && output != .keysWithoutMatch

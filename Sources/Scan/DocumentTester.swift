@@ -7,6 +7,7 @@ package struct DocumentTester {
     private let query: GrepQuery
     private let selector: DocumentSelector
     private var matcher: LineMatcher
+    private let tagReader: TagViewReader?
 
     /// The limit on the work for one value, which is about that of scanning 32 MiB.
     private static let maxPolls = 512
@@ -15,6 +16,7 @@ package struct DocumentTester {
         self.query = query
         selector = DocumentSelector(query)
         matcher = try LineMatcher(query)
+        tagReader = TagViewReader(query)
     }
 
     /// Tests a value as if it had just been written.
@@ -41,7 +43,7 @@ package struct DocumentTester {
             var search = CollectionSearch(reader, query, at: test.now, isExcerpt: test.isExcerpt)
             _ = search.run(&matcher, &locator, candidates: nil, into: &hits)
         } else {
-            let viewed = test.bytes.withUnsafeBytes { query.effectiveTagView?.bytes(of: $0) }
+            let viewed = test.bytes.withUnsafeBytes { tagReader?.bytes(of: $0) }
             test.key.withUnsafeBytes { key in
                 (viewed ?? test.bytes).withUnsafeBytes {
                     _ = matcher.search(value: $0, key: key, version: .zero, after: nil, into: &hits)

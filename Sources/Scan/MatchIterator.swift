@@ -50,8 +50,7 @@ struct MatchIterator {
         // Without a matching line, a chunked collection's root must be a candidate, although only
         // its chunks have the strings of a JSON path.
         let needsRoots = !task.query.requiresMatchingLine && task.hasCollections
-        // The trigrams are those of the stored bytes.
-        plan = needsRoots || task.query.effectiveTagView != nil ? nil : try TrigramPlan(task.query)
+        plan = needsRoots ? nil : try TrigramPlan(task.query)
         scansInLogOrder = task.query.scope != nil && task.maxBytes != nil
         order = scanner.order
         for (number, segment) in task.snapshot.enumerated().reversed() {
@@ -176,6 +175,8 @@ struct MatchIterator {
         guard !scansInLogOrder, let index = segment.index.flatMap(TrigramIndexView.init),
             index.segmentBytes <= segment.tail, index.segmentBytes > offsets.lowerBound
         else { return 0 }
+        let tagged = segment.index.map(TaggedRecords.init(in:)) ?? []
+        let plan = tagged.isDisjoint(with: scanner.replaced) ? plan : nil
         if plan?.rulesOut(index) != true {
             let scan = IndexScan(index, of: segment, plan, scanner.task, offsets: offsets)
             guard !order.isByTime || scan.isSelective else { return 0 }

@@ -16,7 +16,7 @@ struct RecordLocator {
     private var isPrepared = false
     /// Shared by the copies of a forked search, which take turns on one thread.
     let decompressor = RecordDecompressor()
-    /// Nil unless the query has a `TagView`. It is shared like the decompressor.
+    /// Nil if the query searches the stored bytes. It is shared like the decompressor.
     var tagReader: TagViewReader?
     /// The position in `indexes` of the last record found. Its neighbours are often there too.
     private var lastIndex = 0

@@ -22,7 +22,7 @@ struct SegmentSweep {
     init?(_ segment: borrowing SegmentSnapshot, share: Double, _ scanner: inout DocumentScanner) {
         // A budget must not count the bytes of other documents.
         guard !segment.isCold, scanner.task.maxBytes == nil, let screen = scanner.nextScreen(),
-            !scanner.inspectsMisses, let forms = screen.decidedForms,
+            !scanner.inspectsMisses, scanner.replaced.isEmpty, let forms = screen.decidedForms,
             let base = segment.bytes.baseAddress,
             share * scanner.ownedShare >= Self.minShare
         else { return nil }

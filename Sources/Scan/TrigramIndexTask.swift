@@ -30,6 +30,7 @@ package struct TrigramIndexTask: Sendable {
         // The records whose document is part of their indexed text.
         var documents = BlockSet(blockCount: segment.tail / unit + 1)
         var unrecognized = documents
+        var tagged: TaggedRecords = []
         var nextCheck = Self.checkInterval
         while offset < segment.tail {
             if originalBytes >= nextCheck {
@@ -41,6 +42,7 @@ package struct TrigramIndexTask: Sendable {
             if !record.isTombstone, !segment.isDead(at: offset) {
                 guard let original = decompressor.original(of: record, segment.dictionaries)
                 else { return corruption }
+                tagged.formUnion(TaggedRecords(of: original))
                 let forms = original.valueForms
                 if !record.holdsElements, forms != .encoded {
                     if JSONFilter.resemblesJSON(original.value) { documents.insert(offset / unit) }
@@ -83,7 +85,8 @@ package struct TrigramIndexTask: Sendable {
         guard let parts else { return failureReport }
         return IndexBuildResult(
             order: order,
-            index: SerializedSearchIndex(parts: parts.all, covered: segment.tail, in: directory))
+            index: SerializedSearchIndex(
+                parts: parts.all + tagged.indexParts, covered: segment.tail, in: directory))
     }
 
     /// Returns the size that the index may have, given the original sizes of the records. Decoded
@@ -140,7 +143,7 @@ package struct IndexBuildResult: Sendable {
 extension TrigramIndexView {
     /// Opens an index that `TrigramIndexTask` built. Returns nil if the index is malformed.
     init?(_ index: SerializedSearchIndex) {
-        guard index.partCount == SegmentIndexParts.count else { return nil }
+        guard index.partCount >= SegmentIndexParts.count else { return nil }
         self.init(sections: { IndexSection(index.part($0)) })
         guard segmentBytes == index.covered else { return nil }
     }

@@ -33,6 +33,15 @@ final class SearchFixture {
         documents[key] = (value, version)
     }
 
+    /// Stores a value as an earlier client did, if the stamp is not 0.
+    func set(_ key: GrepvineKey, _ value: [UInt8], stamp: UInt64) {
+        clock += 1
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 1)
+        let record = Record(key: key, version: version, value: value, stamp: stamp)
+        precondition(store.merge(batch: [record]) == .accepted)
+        documents[key] = (value, version)
+    }
+
     func delete(_ key: GrepvineKey) {
         _ = merge(key, .tombstone, [])
         documents[key] = nil
