@@ -35,7 +35,8 @@ struct SpanSinkTests {
         }
         let run = before - 1000...SystemClock.wall().milliseconds + 1000
         let spans = sink.received.flatMap { $0.makeSpans() }
-        #expect(spans.count == 3 && sink.received.allSatisfy { $0.node == "n" })
+        // A client reads a key before its first increment.
+        #expect(spans.count == 4 && sink.received.allSatisfy { $0.node == "n" })
         #expect(spans.allSatisfy { run.contains($0.startTime / 1_000_000) })
         // The event loop reads its own clock once for a request and its reply.
         #expect(spans.allSatisfy { $0.endTime - $0.startTime > 1 })

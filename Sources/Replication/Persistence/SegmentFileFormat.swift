@@ -1,7 +1,7 @@
 /// Naming and layout of the write-ahead log files, each of which holds one segment.
 package enum SegmentFileFormat {
-    /// Size of the file header in bytes (docs/internals/file-formats.md). It is a multiple of the
-    /// page size, so that the records can be memory-mapped.
+    /// Size of the file header in bytes (docs/internals/file-formats.md). A mapped segment begins
+    /// after it (`MemorySegment.offsetInFile`).
     package static let headerSize = 16 << 10
 
     package static func name(_ serial: UInt64) -> String {

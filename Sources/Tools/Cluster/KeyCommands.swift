@@ -63,11 +63,9 @@ extension Command {
                     + " differ; send a new write instead")
         }
         let receipt = try await invocation.cluster.allowingValueSize(value.count).use {
-            try await $0.keyspace(
-                of: [UInt8].self, id: GrepvineKey.self, contentType: values[.contentType]
-            )
-            .with(consistency: values[.consistency])
-            .set(invocation.key, value, expiration: expiration, retrying: version)
+            try await $0.allKeys(writing: values[.contentType])
+                .with(consistency: values[.consistency])
+                .set(invocation.key, value, expiration: expiration, retrying: version)
         }
         let report = JSONWriter.line { json in
             json.member("version", "\(receipt.version)")

@@ -118,8 +118,7 @@ extension GrepvineClient {
         expiration: GrepvineExpiration = .never,
         at level: GrepvineConsistency?
     ) async throws(GrepvineError) {
-        let keys = keyspace(of: [UInt8].self, id: GrepvineKey.self, contentType: type).with(
-            consistency: level)
+        let keys = allKeys(writing: type).with(consistency: level)
         _ = try await RetryPolicy.run(attempts: 6, while: \.isRetryable) {
             try await keys.set(key, bytes, expiration: expiration)
         }
