@@ -95,3 +95,16 @@ def test_a_copy_of_a_cluster_has_the_databases_of_which_its_node_owns_nothing(ne
             redis.pipeline([("SELECT", database), ("SET", f"k{database}", 1)])
     report = target.require("import", "--from", f"redis://127.0.0.1:{source.resp}", "--json")
     assert json.loads(report)["copied"] == 16 and call(target.resp, "GET", "k0") == b"1"
+
+
+def test_a_restore_leaves_the_tags_in_a_value_as_they_are(new_cluster):
+    """Another header in front of them would revive a value that has been invalidated."""
+    [node] = new_cluster().start(1)
+    header = b'"$grepvine":"<#>\\t' + b"#" * 32 + b'prices"'
+    values = {"object": b"{" + header + b',"price":1}', "text": b"lamp\n" + header + b"<#>"}
+    with Connection(node.resp) as redis:
+        redis.pipeline([("SET", key, value) for key, value in values.items()])
+        node.require("backup", "create", "backup")
+        redis.call("FLUSHALL")
+        node.require("restore", "backup")
+        assert redis.call("MGET", *values) == list(values.values())
