@@ -2,28 +2,28 @@ import Grepvine
 import GrepvineDistCore
 
 /// A type of value that holds a number. Each has its own stored form of tags.
-protocol ModelValue: Codable, Sendable {
+protocol KeyspaceValue: Codable, Sendable {
     init(number: Int)
     var number: Int { get }
 }
 
-extension Int: ModelValue {
+extension Int: KeyspaceValue {
     init(number: Int) { self = number }
     var number: Int { self }
 }
 
-extension String: ModelValue {
+extension String: KeyspaceValue {
     init(number: Int) { self = "\(number)" }
     var number: Int { Int(self) ?? .min }
 }
 
-struct ModelDocument: ModelValue {
+struct ModelDocument: KeyspaceValue {
     var number: Int
 }
 
 /// Makes random calls on keyspaces that differ in their policies, and compares each result with
 /// `KeyspaceModel`.
-struct KeyspaceModelRun<Value: ModelValue> {
+struct KeyspaceModelRun<Value: KeyspaceValue> {
     struct Mismatch: Error, CustomStringConvertible {
         let description: String
     }

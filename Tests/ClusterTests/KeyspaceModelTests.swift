@@ -8,7 +8,7 @@ extension ClusterTests {
         private func compare(
             _ client: GrepvineClient, clock: GrepvineTestClock?, seed: UInt64, steps: Int
         ) async throws {
-            func run<Value: ModelValue>(_: Value.Type) async throws {
+            func run<Value: KeyspaceValue>(_: Value.Type) async throws {
                 var run = KeyspaceModelRun<Value>(client, clock: clock, seed: seed, name: "model")
                 try await run.run(steps: steps)
             }
