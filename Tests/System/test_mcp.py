@@ -213,7 +213,8 @@ def serve(address, *lines):
     """Returns the exit code of `grepvine mcp` with this input, and its replies by their IDs."""
     done = subprocess.run([BINARY, "mcp", "--server", address], input="\n".join(lines) + "\n",
                           capture_output=True, text=True, timeout=TIMEOUT)
-    return done.returncode, {each["id"]: each for each in map(json.loads, done.stdout.splitlines())}
+    replies = map(json.loads, done.stdout.splitlines())
+    return done.returncode, {each.get("id"): each for each in replies}
 
 
 def test_a_cancelled_call_gets_no_reply_and_writing_is_off_by_default(nodes):

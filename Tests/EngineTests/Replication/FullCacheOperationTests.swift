@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineFrontends
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
