@@ -133,14 +133,20 @@ def test_a_node_names_a_shortage_and_outlasts_it(new_cluster, environment, kind:
         with Connection(node.resp, timeout=1) as new:
             new.pipeline(commands())
 
+    def await_cause() -> None:
+        wait_until("the log names the cause", lambda: CAUSES[kind] in node.log().lower())
+
     with Connection(node.resp) as early:
         early.call("PING")
         with shortage(node, kind), repeating(lambda: attempt(use), 0.2):
             # The node must dial its peer again, and use each worker for the first time.
             peer.stop()
+            # A name is looked up again only while its link is down.
+            if kind == "threads":
+                await_cause()
             peer.start()
             early.send(commands()[3:4] + commands()[:1])
-            wait_until("the log names the cause", lambda: CAUSES[kind] in node.log().lower())
+            await_cause()
             time.sleep(2)
         for _ in range(2):
             early.reply()
