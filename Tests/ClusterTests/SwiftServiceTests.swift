@@ -145,7 +145,7 @@ extension ClusterTests {
                         _ = try await users.with(policy: policy).getOrCompute(1..<50) { missing in
                             Dictionary(uniqueKeysWithValues: missing.map { ($0, "bob") })
                         }
-                        try await client.invalidate(tag: "people")
+                        try await client.invalidate(tag: "others")
                     }
                     var listed: Set<GrepvineKey> = []
                     for try await id in client.bytes.ids() { listed.insert(GrepvineKey(id)) }
@@ -153,11 +153,16 @@ extension ClusterTests {
                     byName.target = .keys
                     let named = try await hits(of: byName, client)
                     #expect(changed == keys && listed == keys)
-                    // A search of names also finds the tag that is still valid.
-                    let tag = GrepvineKey([0xfe] + Array("grepvine:tag:users".utf8))
-                    #expect(named == keys.union([tag]))
+                    // A search of names also finds the tags that are valid.
+                    let tags = ["users", "people"].map { (name: String) in
+                        GrepvineKey([0xfe] + Array("grepvine:tag:\(name)".utf8))
+                    }
+                    #expect(named == keys.union(tags))
                     let matching = try await hits(of: GrepQuery("ada|[0-9a-f]{4}"), client)
                     #expect(matching == ["users:0"])
+                    try await client.invalidate(tag: "people")
+                    let remaining = try await hits(of: byName, client)
+                    #expect(remaining == [tags[0]])
                 }
                 #expect(try cluster.redis(0).call("DBSIZE").integer == 50)
                 let export = try await ServerProcess.run(
