@@ -40,8 +40,8 @@ struct SeedTests {
     @Test(
         "the simulator detects each planted bug", .long,
         arguments: [
-            (.countSupersededAsAck, 1), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 10),
-            (.ageBasedPurge, 2), (.replayAfterPurge, 15),
+            (.countSupersededAsAck, 1), (.equalVersionDifferentBytes, 1), (.absenceDeletes, 7),
+            (.ageBasedPurge, 2), (.replayAfterPurge, 39),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         #expect(SeedSearch.detects(bug, lastFoundAt: known, among: 1...500))
