@@ -46,10 +46,7 @@ struct FakeCluster {
 
     /// Makes every node reply to topology requests, and react to all others as `script` says.
     func onData(_ script: @escaping FakeNode.Script) {
-        let topology = topology(epoch: 1)
-        for node in nodes {
-            node.onRequest { $0.isTopology ? .reply(.topology(topology)) : script($0) }
-        }
+        for node in nodes { node.onData(script) }
     }
 
     func stop() { for node in nodes { node.stop() } }

@@ -127,6 +127,14 @@ final class FakeNode: @unchecked Sendable {
 
     func onRequest(_ script: @escaping Script) { lock.withLock { self.script = script } }
 
+    /// Sets the script for all requests but those for the topology, which a client sends to any node.
+    func onData(_ script: @escaping Script) {
+        lock.withLock {
+            let earlier = self.script
+            self.script = { $0.isTopology ? earlier($0) : script($0) }
+        }
+    }
+
     func onOwnerFrame(_ script: @escaping OwnerScript) {
         lock.withLock { ownerScript = script }
     }

@@ -27,7 +27,7 @@ extension FanOutTests {
                 node.onOwnerFrame { _ in .write(.promised) }
             }
             for node in cluster.nodes {
-                node.onRequest { exchange in
+                node.onData { exchange in
                     guard case .delete(_, _, _?, _) = exchange.request else {
                         return .reply(.written(FakeCluster.receipt))
                     }

@@ -100,7 +100,7 @@ extension FanOutTests {
             // The owners return only versions older than the session's own write.
             let written = try await session.with(consistency: .quorum).set(Self.key, "mine")
             for node in cluster.nodes {
-                node.onRequest { _ in
+                node.onData { _ in
                     .reply(.failure(GrepvineError.notApplied(.stale, "nobody has it")))
                 }
             }

@@ -194,7 +194,7 @@ struct FanOutTests {
             owners[1].onOwnerFrame { _ in .noReply }
             owners[2].onOwnerFrame { _ in .write(.superseded(Self.version(.max >> 1))) }
             for node in cluster.nodes {
-                node.onRequest { exchange in
+                node.onData { exchange in
                     guard case .set(_, _, _, _, _, _?) = exchange.request else {
                         return .reply(.written(FakeCluster.receipt))
                     }
@@ -215,7 +215,7 @@ struct FanOutTests {
                 node.onOwnerFrame { _ in .write(.overloaded) }
             }
             for node in cluster.nodes {
-                node.onRequest { _ in
+                node.onData { _ in
                     .reply(.failure(GrepvineError.notApplied(.unavailable, "too few")))
                 }
             }
@@ -234,7 +234,7 @@ struct FanOutTests {
                 node.onOwnerFrame { _ in .write(.promised) }
             }
             for node in cluster.nodes {
-                node.onRequest { exchange in
+                node.onData { exchange in
                     guard case .set(_, _, _, _, _, _?) = exchange.request else {
                         return .reply(.failure(.notApplied(.unavailable, "too few")))
                     }
@@ -254,7 +254,7 @@ struct FanOutTests {
         try await withOwners { client, cluster in
             for node in cluster.nodes {
                 node.onOwnerFrame { _ in .write(.refused(.tooLarge)) }
-                node.onRequest { _ in
+                node.onData { _ in
                     .reply(.failure(GrepvineError.notApplied(.tooLarge, "9 bytes")))
                 }
             }

@@ -44,7 +44,7 @@ struct ZoneRoutingTests {
     @Test("an increment and a delete are one request each, to the owner in the client's zone")
     func atomicCommands() async throws {
         try await withZones(client: "c") { client, cluster in
-            cluster.nodes[2].onRequest { exchange in
+            cluster.nodes[2].onData { exchange in
                 guard case .atomic = exchange.request else {
                     return .reply(.written(FakeCluster.receipt))
                 }
@@ -64,7 +64,7 @@ struct ZoneRoutingTests {
     @Test("LOCAL_QUORUM is never passed to a node in another zone")
     func confined() async throws {
         try await withZones(client: "c") { client, cluster in
-            cluster.nodes[2].onRequest { _ in
+            cluster.nodes[2].onData { _ in
                 .reply(.failure(GrepvineError.notApplied(.notReady, "starting")))
             }
             let failure = await thrown {
