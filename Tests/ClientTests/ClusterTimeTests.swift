@@ -70,7 +70,7 @@ struct ClusterTimeTests {
         try await withOwners(ahead: offset) { client, cluster in
             let expiry = SystemClock.wall() + offset + .seconds(1000)
             for node in cluster.nodes {
-                node.onRequest { _ in
+                node.onData { _ in
                     var entry = FakeCluster.entry("v")
                     entry.expiry = expiry
                     return .reply(.entry(entry))

@@ -292,6 +292,55 @@ struct TaggedKeyspaceTests {
         }
     }
 
+    @Test(
+        "a followed pattern that is anchored at the header finds existing and new values with tags",
+        arguments: [
+            (#"^\{"name""#, #"{"name":"lamp"}"#), (#"^\[1\]$"#, "[1]"), (#"\{"n"#, #"{"n":1}"#),
+        ], [GrepQuery.Output.lines, .keys])
+    func followAnchored(example: (pattern: String, value: String), output: GrepQuery.Output)
+        async throws
+    {
+        try await withSingleNode { client in
+            let plain = client.keyspace(of: String.self, contentType: .json)
+            var query = GrepQuery(example.pattern)
+            query.output = output
+            try await plain.with(tags: ["kept"]).set("existing", example.value)
+            try await plain.with(tags: ["gone"]).set("invalid", example.value)
+            try await client.invalidate(tag: "gone")
+            var keys: [GrepvineKey] = []
+            for try await event in plain.follow(query, from: .existing) {
+                if event == .endOfExisting {
+                    try await plain.with(tags: [example.value]).set("only-its-tag", "0")
+                    try await plain.with(tags: ["kept"]).set("new", example.value)
+                    try await plain.set("plain", example.value)
+                }
+                guard case .update(let hit) = event else { continue }
+                #expect(hit.encodings.isEmpty)
+                keys.append(hit.key)
+                if hit.key == "plain" { break }
+            }
+            #expect(keys == ["existing", "new", "plain"])
+        }
+    }
+
+    @Test("a feed delivers a value with a stamp as a delete")
+    func stampedFeed() async throws {
+        try await withSingleNode { client in
+            let stamped = AtomicCommand(setting: Array("[40]".utf8), .json, .never, stamp: 7)
+            try await KeyOperations(client).execute(stamped, on: "price:7")
+            var changes: [GrepvineChange] = []
+            for try await event in Self.untagged(client).changes(from: .existing) {
+                if event == .endOfExisting {
+                    try await KeyOperations(client).execute(stamped, on: "price:8")
+                }
+                if case .update(let change) = event { changes.append(change) }
+                if changes.count == 2 { break }
+            }
+            #expect(changes.map(\.key) == ["price:7", "price:8"])
+            #expect(changes.allSatisfy { $0.kind == .delete && $0.value == nil })
+        }
+    }
+
     @Test("a value that cannot be decoded does not hide the others of a batch")
     func undecodable() async throws {
         try await withSingleNode { client in

@@ -40,6 +40,7 @@ extension GrepvineKeyspace {
         query.start = start
         query.includesValues = includesValues
         query.includesExpiries = includesExpiries
+        query.hidesStampedValues = includesValues
         return Feed<GrepvineChange>(client: client, query: query, retryFor: retryFor) {
             guard case .change(var change) = $0 else { return nil }
             change.omitsValue = !includesValues
@@ -68,9 +69,13 @@ extension GrepvineKeyspace {
     ) -> some AsyncSequence<GrepvineFeedEvent<GrepHit>, any Error> & Sendable {
         var followed = ChangeQuery()
         followed.grep = confined(query)
+        followed.grep?.tagView = .value
         followed.start = start
         return Feed<GrepHit>(client: client, query: followed, retryFor: retryFor) {
-            if case .hit(let hit) = $0 { hit.decoded() } else { nil }
+            guard case .hit(let packed) = $0 else { return nil }
+            var hit: GrepHit = packed.decoded()
+            hit.encodings.remove(.untagged)
+            return hit
         } check: { [client] in
             try await KeyOperations(client, consistency: .quorum).checkedHits($0)
         }
@@ -119,12 +124,14 @@ extension KeyOperations {
         return events
     }
 
-    /// Removes the headers from hits, and the hits in keys whose stored value is invalid.
+    /// Removes the hits in values that are invalid. A version that may have tags cannot be checked
+    /// once it has been replaced, so its hit is removed too. The feed then has the later version.
     fileprivate func checkedHits(_ events: [ChangeEvent]) async throws -> [ChangeEvent] {
         var latest: [GrepvineKey: GrepvineVersion] = [:]
-        for case .hit(let hit) in events {
+        for case .hit(let hit) in events where !hit.totals.encodings.contains(.untagged) {
             latest[hit.key] = max(hit.version, latest[hit.key] ?? .zero)
         }
+        guard !latest.isEmpty else { return events }
         // A hit can arrive before its write has reached a quorum.
         let reads = latest.map {
             (key: $0, request: TypedRequest.entry(of: $0, .quorum, atLeast: $1))
@@ -134,17 +141,11 @@ extension KeyOperations {
             if case .failure(let failure) = result, failure.code == .stale { continue }
             stored[key] = try result.get()
         }
-        let checked = try await checked(byKey: stored.filter { !$0.value.needsNoCheck })
-        return events.compactMap { event in
-            guard case .hit(let packed) = event else { return event }
-            let hit = packed.decoded()
-            // The hit of a version with tags cannot be checked once that has been replaced.
-            guard let found = checked[hit.key], let whole = stored[hit.key] else {
-                return stored[hit.key]?.version != hit.version && hit.showsHeader ? nil : event
-            }
-            guard found.state == .valid, whole.version == hit.version else { return nil }
-            return hit.withoutHeader(of: found, storedBytes: whole.value.count)
-                .map { .hit(PackedHit(0, of: HitList([$0]))) }
+        let valid: [GrepvineKey: StoredEntry] = try await current(stored)
+        return events.filter { event in
+            guard case .hit(let hit) = event else { return true }
+            return hit.totals.encodings.contains(.untagged)
+                || valid[hit.key]?.version == hit.version
         }
     }
 }

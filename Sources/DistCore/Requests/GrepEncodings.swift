@@ -46,6 +46,8 @@ package struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvert
     package static var unrecognized: Self { Self(rawValue: 1 << 18) }
     /// A value that `GrepSummary.doubtfulTimes` counts. The coordinator removes it from the hit.
     package static var doubtfulTime: Self { Self(rawValue: 1 << 30) }
+    /// In a followed grep with a `TagView`, a value that has no tags. The client removes it.
+    package static var untagged: Self { Self(rawValue: 1 << 29) }
     /// A value that `GrepSummary.untimedValues` counts.
     package static var untimed: Self { Self(rawValue: 1 << 19) }
     /// The byte order mark of UTF-8.

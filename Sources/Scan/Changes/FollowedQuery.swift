@@ -73,13 +73,24 @@ final class FollowedQuery {
     ) -> Bool {
         task.withRecord(of: index) { record in
             guard let record else { return false }
+            defer {
+                if query.tagView != nil, !hits.isEmpty, TaggedRecords(of: record).isEmpty {
+                    hits.markLastAsUntagged()
+                }
+            }
             if record.holdsElements, query.target != .keys {
                 return searchCollection(record, index, of: task, &matcher, into: &hits)
             }
-            let isHit = matcher.search(
-                value: record.value, key: record.key, version: record.version, after: nil,
-                into: &hits)
-            if isHit { matcher.projection?.apply(toLastOf: &hits, record.value) }
+            func search(_ value: UnsafeRawBufferPointer) {
+                let isHit = matcher.search(
+                    value: value, key: record.key, version: record.version, after: nil, into: &hits)
+                if isHit { matcher.projection?.apply(toLastOf: &hits, value) }
+            }
+            if record.contentType.isString, let viewed = query.tagView?.bytes(of: record.value) {
+                viewed.withUnsafeBytes(search)
+            } else {
+                search(record.value)
+            }
             return true
         }
     }

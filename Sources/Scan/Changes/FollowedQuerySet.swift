@@ -12,6 +12,8 @@ struct FollowedQuerySet {
     /// The queries by their number in `patterns`.
     private var members: [FollowedQuery?] = []
     private var patterns = PatternSet()
+    /// The number of queries that have each view of the values with tags.
+    private var views: [TagView: Int] = [:]
     private var lastFollower: UInt64 = 0
     /// The generation of `patterns` that the node has; nil if the followers have changed since.
     private var reportedGeneration: Int?
@@ -31,7 +33,10 @@ struct FollowedQuerySet {
         lastFollower = max(lastFollower, id)
         let query = FollowedQuery.normalized(query)
         do throws(PatternError) {
-            if queries[query] == nil { queries[query] = try FollowedQuery(query, in: &patterns) }
+            if queries[query] == nil {
+                queries[query] = try FollowedQuery(query, in: &patterns)
+                if let view = query.tagView { views[view, default: 0] += 1 }
+            }
         } catch {
             invalid.append(ChangeMatchOutcome(follower: id, failure: error.description))
         }
@@ -49,6 +54,9 @@ struct FollowedQuerySet {
         followed.followers.removeAll { $0 == id }
         guard followed.followers.isEmpty else { return }
         queries[followed.query] = nil
+        if let view = followed.query.tagView {
+            views[view] = views[view].flatMap { $0 > 1 ? $0 - 1 : nil }
+        }
         members[followed.member] = nil
         patterns.remove(followed.member)
     }
@@ -110,9 +118,13 @@ struct FollowedQuerySet {
         decodingBudget = Self.maxFilteredBytes
         var isPlain = task.documents.map(\.isCopiedString)
         let decodes = !patterns.decoding.isEmpty
+        let hasViews: Bool = !views.isEmpty
         task.copies.withUnsafeBytes { copies in
-            for (index, range) in task.values.enumerated() where decodes && isPlain[index] {
-                isPlain[index] = ValueForms(of: .init(rebasing: copies[range])) == .plain
+            for (index, range) in task.values.enumerated() where isPlain[index] {
+                let value = UnsafeRawBufferPointer(rebasing: copies[range])
+                isPlain[index] =
+                    (!decodes || ValueForms(of: value) == .plain)
+                    && (!hasViews || !TagHeader.isPresent(in: value))
             }
             patterns.findCandidates(in: copies, at: task.values) { member, index in
                 if isPlain[index] { found(member, index, nil) }
@@ -121,7 +133,7 @@ struct FollowedQuerySet {
         for index in isPlain.indices where !isPlain[index] {
             task.withRecord(of: index) { record in
                 if let record, !record.holdsElements {
-                    return findCandidates(inString: record.value) { found($0, index, $1) }
+                    return findCandidates(inViewsOf: record) { found($0, index, $1) }
                 }
                 var buffers: [RecordDecompressor] = []
                 defer { withExtendedLifetime(buffers) {} }
@@ -130,6 +142,23 @@ struct FollowedQuerySet {
                 let parts = record.flatMap { Self.parts(of: index, root: $0, in: task, &buffers) }
                 let matching = parts.map { candidates(inCollection: $0) } ?? Set(patterns.all)
                 for member in matching.sorted() { found(member, index, nil) }
+            }
+        }
+    }
+
+    /// Finds the candidates of each query in the bytes of a string that this query searches.
+    private mutating func findCandidates(
+        inViewsOf record: RecordView, _ found: (Int, GrepEncodings?) -> Void
+    ) {
+        guard !views.isEmpty, TaggedRecords(of: record).contains(.withHeader) else {
+            return findCandidates(inString: record.value, found)
+        }
+        let members: [FollowedQuery?] = members
+        for view in [nil, TagView.value, .names] where view.map({ views[$0] != nil }) ?? true {
+            (view?.bytes(of: record.value) ?? Array(record.value)).withUnsafeBytes { value in
+                findCandidates(inString: value) {
+                    if members[$0]?.query.tagView == view { found($0, $1) }
+                }
             }
         }
     }

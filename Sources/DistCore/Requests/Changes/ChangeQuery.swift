@@ -17,6 +17,8 @@ package struct ChangeQuery: Hashable, Sendable {
     package var includesExpiries = false
     /// Whether the stream has the moves to the selected keys instead of their changes.
     package var selectsMoves = false
+    /// Whether the write of a value with the stamp of an earlier client is delivered as a delete.
+    package var hidesStampedValues: Bool = false
     /// The query of a followed grep, whose stream has hits instead of changes.
     package var grep: GrepQuery?
     /// The maximum number of changes or hits in a batch.

@@ -176,6 +176,10 @@ package struct HitList: Hashable, Sendable {
         entries[count - 1].totals.encodings = isDoubtful ? others.union(.doubtfulTime) : others
     }
 
+    package mutating func markLastAsUntagged() {
+        entries[count - 1].totals.encodings.insert(.untagged)
+    }
+
     package mutating func setTimeOfLast(_ time: RecordTime) {
         entries[count - 1].totals.recordTime = time
     }

@@ -834,7 +834,9 @@ extension ChangeStream {
                 expiry: record.expiry)
             reads.sizeEstimate = max(record.value.count, reads.sizeEstimate / 2, 1)
             reads.lastSize = record.value.count
-            guard query.includesValues, !record.contentType.isCollection else { return }
+            candidate.isHidden = query.hidesStampedValues && record.stamp != 0
+            guard query.includesValues, !record.contentType.isCollection, !candidate.isHidden
+            else { return }
             return keep(record, for: candidate, reserved: reserved, context)
         case .tombstone(let version):
             candidate.state = ChangedState(version: version, kind: .delete)

@@ -26,6 +26,8 @@ final class FeedCandidate {
     var state: ChangedState
     var hit: PackedHit?
     var value: [UInt8]?
+    /// Whether the value is absent for the reader, who gets a delete in its place.
+    var isHidden: Bool = false
     /// The shared form of a large `value`.
     var payload: SharedPayloads.Payload?
     /// The size of the value or hit that was discarded for lack of room.
@@ -61,6 +63,7 @@ final class FeedCandidate {
         stage = .new
         state = reported
         value = nil
+        isHidden = false
         payload = nil
         reservedBytes = 0
     }
@@ -73,8 +76,8 @@ final class FeedCandidate {
     }
 
     func change(includesExpiries: Bool) -> GrepvineChange {
-        guard state.kind == .set else {
-            let kind = includesExpiries ? state.kind : .delete
+        guard state.kind == .set, !isHidden else {
+            let kind = includesExpiries && state.kind != .set ? state.kind : .delete
             return GrepvineChange(key: key, version: state.version, kind: kind)
         }
         return GrepvineChange(

@@ -241,7 +241,8 @@ extension FollowerScheduler {
         guard let prefilter = update.prefilter else { return }
         let trie = currentTrie()
         journal.prefilter = { key, value in
-            trie.containsOwner(ofPrefixOf: key, where: { _ in true }) && prefilter.mayMatch(value)
+            trie.containsOwner(ofPrefixOf: key, where: { _ in true })
+                && (prefilter.mayMatch(value) || TagHeader.isPresent(in: value))
         }
         for index in followers.indices where followers[index].id <= update.lastFollower {
             followers[index].filteredFrom = min(followers[index].filteredFrom, journal.head)

@@ -13,7 +13,7 @@ private enum EventTag: UInt8 {
 extension MsgpackWriter {
     /// Writes a query without its restriction, which only a front end may set.
     package mutating func write(_ query: ChangeQuery) {
-        writeArray(count: query.selectsMoves ? 9 : 8)
+        writeArray(count: 10)
         write(query.start == .existing)
         if case .cursor(let cursor) = query.start { write(cursor) } else { writeNil() }
         write(binary: query.prefix)
@@ -22,7 +22,8 @@ extension MsgpackWriter {
         if let grep = query.grep { write(grep) } else { writeNil() }
         write(count: query.maxBatchEvents)
         write(count: query.maxBatchBytes)
-        if query.selectsMoves { write(true) }
+        write(query.selectsMoves)
+        write(query.hidesStampedValues)
     }
 
     package mutating func write(_ batch: ChangeBatch) {
@@ -83,7 +84,7 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readChangeQuery() throws(MsgpackError) -> ChangeQuery {
-        let count = try readArrayCount(upTo: 9)
+        let count = try readArrayCount(upTo: 10)
         guard count >= 8 else { throw .invalid("an array of at least 8 elements") }
         var query = ChangeQuery()
         let includesExisting = try readBool()
@@ -100,6 +101,7 @@ extension MsgpackReader {
         query.maxBatchEvents = try readCount()
         query.maxBatchBytes = try readCount()
         if count > 8 { query.selectsMoves = try readBool() }
+        if count > 9 { query.hidesStampedValues = try readBool() }
         guard query.maxBatchEvents > 0, query.maxBatchBytes > 0 else {
             throw .invalid("positive limits for a batch")
         }
