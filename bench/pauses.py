@@ -7,45 +7,17 @@ primary, so it does not depend on which process has a core. Needs a C compiler.
 """
 
 import contextlib
-import os
-import pathlib
 import statistics
-import tempfile
 import time
 
-from harness import HOST, Cluster, Connection, Failure, ReplyError, require, wait_until
+from harness import HOST, Cluster, Connection, Failure, ReplyError, wait_until
 from support import comparison, real_documents
+from support.turns import Turns
 from support.valkey import Valkey
 
 # Small keys take about 250 bytes, so that this many for each MiB fill half of the memory.
 KEYS_PER_MIB = 2000
 EXPIRY_SECONDS = 8
-
-
-class Turns:
-    """The longest turns of the servers that were started in `recording`."""
-
-    def __init__(self, stack):
-        self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.preloaded = self.directory / "turns.so"
-        source = pathlib.Path(__file__).with_name("support") / "turns.c"
-        require("cc", "-O2", "-shared", "-fPIC", "-o", self.preloaded, source)
-
-    @contextlib.contextmanager
-    def recording(self):
-        os.environ.update(LD_PRELOAD=str(self.preloaded), LONGEST_TURN_DIRECTORY=str(self.directory))
-        try:
-            yield
-        finally:
-            del os.environ["LD_PRELOAD"]
-
-    def take(self, server):
-        """Returns the server's longest turn in ms since the last call."""
-        with open(self.directory / str(server.process.pid), "r+b", buffering=0) as file:
-            nanoseconds = int.from_bytes(file.read(8), "little")
-            file.seek(0)
-            file.write(bytes(8))
-        return nanoseconds / 1e6
 
 
 class Product:
