@@ -7,7 +7,7 @@ package struct ValueSize: Sendable {
     package let elements: Int
 
     package init(of value: StoredValue) {
-        switch value.parsedForm(.inspection) {
+        switch value.parsedForm(.inspection, isForSize: true) {
         case .list(let list):
             bytes = list.index.bytes
             elements = list.count

@@ -106,10 +106,11 @@ package struct StoredValue: Sendable {
         parsed = parsedForm(context)
     }
 
-    func parsedForm(_ context: AtomicCommand.Context) -> ParsedForm? {
+    /// - Parameter isForSize: Whether only the numbers of elements and bytes are needed.
+    func parsedForm(_ context: AtomicCommand.Context, isForSize: Bool = false) -> ParsedForm? {
         switch contentType.unchunked {
         case .list: (try? ListValue(self, context)).map { .list($0) }
-        case .stream: (try? StreamValue(self)).map { .stream($0) }
+        case .stream: (try? StreamValue(self, readsGroups: !isForSize)).map { .stream($0) }
         case .hash, .set, .sortedSet:
             (try? TableValue(self, contentType.unchunked, context)).map { .table($0) }
         default: nil

@@ -25,7 +25,7 @@ struct ChunkPatchTests {
             patch.write(to: &encoded)
             #expect(ChunkPatch(encoded[...]) == patch && patch.applied(to: chunk) == text)
             for name in (0..<30).map({ Array("n\($0)".utf8) }) {
-                let found = patch.line(of: name, in: chunk)
+                let found = patch.line(ofEscaped: Codec.escaped(name)[...], in: chunk)
                 let range = Codec.line(of: name, in: text)
                 #expect(found?.range == range && found?.text == range.map { text[$0] })
             }

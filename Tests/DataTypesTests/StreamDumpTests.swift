@@ -34,7 +34,7 @@ struct StreamDumpTests {
         #expect(try entries(stream) == ["1-1 a 1 b 2", "2-0 c x", "3-0 a 5 b 6"])
         #expect(stream.groups.map(\.name) == [[0x67], [0x68]])
         #expect(stream.groups.map(\.lastDeliveredID.time) == [2, 3])
-        #expect(stream.groups[0].consumers.map(\.pendingCount) == [1, 1, 0])
+        #expect(stream.groups[0].consumers.all.map(\.pendingCount) == [1, 1, 0])
         #expect(try pending(stream) == ["1 ada 1700000000001 1", "2 bob 1700000000000 7"])
         #expect(try pending(stream, of: "bob") == ["2 bob 1700000000000 7"])
         #expect(stream.removedCount == (type == 15 ? 0 : 1))
@@ -82,7 +82,7 @@ struct StreamDumpTests {
             let stream = try StreamValue(value)
             #expect(stream.text == value.bytes)
             for group in stream.groups {
-                #expect(group.consumers.map(\.pendingCount).reduce(0, +) == group.pending.count)
+                #expect(group.consumers.all.map(\.pendingCount).reduce(0, +) == group.pending.count)
             }
         }
     }

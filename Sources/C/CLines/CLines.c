@@ -101,22 +101,33 @@ static inline ptrdiff_t run_length(const uint8_t *text, ptrdiff_t length, uint8_
     return run;
 }
 
-ptrdiff_t grepvine_column_length(const uint8_t *text, ptrdiff_t length) {
-    return run_length(text, length, '\n');
+ptrdiff_t grepvine_column_end(const uint8_t *text, ptrdiff_t start, ptrdiff_t end) {
+    return start + run_length(text + start, end - start, '\n');
+}
+
+ptrdiff_t grepvine_plain_end(const uint8_t *text, ptrdiff_t start, ptrdiff_t end) {
+    return start + run_length(text + start, end - start, '\\');
 }
 
 ptrdiff_t grepvine_count_escapes(const uint8_t *bytes, ptrdiff_t length) {
-    ptrdiff_t count = 0;
-    for (ptrdiff_t at = 0; (at += run_length(bytes + at, length - at, '\\')) < length; at++)
-        count++;
-    return count;
+    ptrdiff_t at = run_length(bytes, length, '\\');
+    if (at == length) return 0;
+    return grepvine_count_byte(bytes, at, length, '\t') + grepvine_count_byte(bytes, at, length, '\n')
+        + grepvine_count_byte(bytes, at, length, '\\');
+}
+
+/// Copies a run that is followed by `rest` more bytes, for which `output` has room too. A short
+/// one is copied with them as one vector, because a call would take longer than the copy.
+static inline void copy_run(uint8_t *output, const uint8_t *bytes, ptrdiff_t run, ptrdiff_t rest) {
+    if (run <= 16 && run + rest >= 16) memcpy(output, bytes, 16);
+    else memcpy(output, bytes, run);
 }
 
 ptrdiff_t grepvine_escape(const uint8_t *bytes, ptrdiff_t length, uint8_t *output) {
     ptrdiff_t written = 0;
     for (ptrdiff_t at = 0; at < length; at++) {
         ptrdiff_t run = run_length(bytes + at, length - at, '\\');
-        memcpy(output + written, bytes + at, run);
+        copy_run(output + written, bytes + at, run, length - at - run);
         written += run;
         if ((at += run) == length) break;
         output[written++] = '\\';
@@ -128,9 +139,8 @@ ptrdiff_t grepvine_escape(const uint8_t *bytes, ptrdiff_t length, uint8_t *outpu
 ptrdiff_t grepvine_unescape(const uint8_t *text, ptrdiff_t length, uint8_t *output) {
     ptrdiff_t written = 0;
     for (ptrdiff_t at = 0; at < length; at++) {
-        const uint8_t *backslash = memchr(text + at, '\\', length - at);
-        ptrdiff_t run = backslash ? backslash - text - at : length - at;
-        memcpy(output + written, text + at, run);
+        ptrdiff_t run = run_length(text + at, length - at, '\\');
+        copy_run(output + written, text + at, run, length - at - run);
         written += run;
         if ((at += run + 1) >= length) break;
         output[written++] = text[at] == 't' ? '\t' : text[at] == 'n' ? '\n' : text[at];

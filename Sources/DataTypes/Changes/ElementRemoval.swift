@@ -93,14 +93,15 @@ struct ElementRemoval {
         throws(CommandFailure) -> ChangeOutcome
     {
         let stream = try StreamValue(value)
-        try stream.prepare(elements.compactMap { StreamID($0.name) })
+        let selected: [(id: StreamID, element: CollectionElement)] =
+            elements
+            .compactMap { element in StreamID(element.name).map { ($0, element) } }
+            .sorted { $0.id < $1.id }
         var ids: [[UInt8]] = []
-        for selected in elements {
+        for ((_, element), entry) in zip(selected, try stream.entries(withIDs: selected.map(\.id)))
+        {
             // An ID has other fields only in a stream that has replaced the searched one.
-            guard let id = StreamID(selected.name), let entry = try stream.entry(id),
-                digest(ofLine: entry.line) == selected.value
-            else { continue }
-            ids.append(selected.name)
+            if let entry, digest(ofLine: entry.line) == element.value { ids.append(element.name) }
         }
         let removed = try Self.run("xdel", ids, on: &value, context)
         return ChangeOutcome(applied: removed, isGone: ids.count < elements.count)

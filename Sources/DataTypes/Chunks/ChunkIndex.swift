@@ -172,17 +172,45 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         return cache?.text(of: name(0)).flatMap { patch(0)?.applied(to: $0) }
     }
 
-    /// Returns the line of the named element in a chunk, and its byte range there.
-    func line(of name: [UInt8], in index: Int, _ cache: ChunkCache?) throws(CommandFailure)
-        -> (range: Range<Int>, text: ArraySlice<UInt8>)?
+    /// The line of an element, and its byte range in its chunk.
+    typealias Line = (range: Range<Int>, text: ArraySlice<UInt8>)
+
+    /// Returns the line of the named element in a chunk.
+    func line(ofEscaped name: ArraySlice<UInt8>, in index: Int, _ cache: ChunkCache?)
+        throws(CommandFailure) -> Line?
     {
         guard index < chunks.count, !chunks[index].patch.isEmpty else {
             let text = try text(index, cache)
-            return Codec.line(of: name, in: text).map { ($0, text[$0]) }
+            return Codec.line(ofEscaped: name, in: text).map { ($0, text[$0]) }
         }
         guard let stored = cache?.require(self.name(index)) else { throw .missingInput }
         guard let patch = patch(index), patch.fits(stored) else { throw .corruptChunks }
-        return patch.line(of: name, in: stored)
+        return patch.line(ofEscaped: name, in: stored)
+    }
+
+    /// Calls `body` with each item of a run, and with its line if the chunk has one.
+    func forEachLine(
+        of run: ChunkRun, in batch: NameBatch, _ cache: ChunkCache?,
+        _ body: (NameBatch.Item, Line?) -> Void
+    ) throws(CommandFailure) {
+        guard run.items.count > NameBatch.maxSearchedNames else {
+            for item in batch.items[run.items] {
+                body(item, try line(ofEscaped: batch.name(of: item), in: run.chunk, cache))
+            }
+            return
+        }
+        let text: [UInt8] = try text(run.chunk, cache)
+        var found: [Range<Int>?] = Array(repeating: nil, count: run.items.count)
+        for line in Codec.lineRanges(in: text) {
+            guard let index = batch.index(ofLine: line, in: text), run.items.contains(index) else {
+                continue
+            }
+            let position: Int = index - run.items.lowerBound
+            found[position] = found[position] ?? line
+        }
+        for (item, line) in zip(batch.items[run.items], found) {
+            body(item, line.map { ($0, text[$0]) })
+        }
     }
 
     /// Requests a chunk if it is stored.
@@ -256,8 +284,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     }
 
     /// Replaces a byte range of a chunk. A chunk that becomes empty is removed, and a neighbour
-    /// takes over its range. That neighbour may not be loaded, so a command that adds and removes
-    /// elements adds them first.
+    /// takes over its range.
     ///
     /// The caller must not hold the chunk's text, which would then be copied.
     mutating func replace(
@@ -267,24 +294,65 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         guard index < chunks.count else { return insertChunk(lines, at: index) }
         try open(index, cache)
         guard range.upperBound <= chunks[index].bytes else { throw .corruptChunks }
+        edit(index, LineSplice(range: range, lines: lines.indices), lines, mayPatch: mayPatch)
+        if !range.isEmpty { finishRemoval(from: index) }
+    }
+
+    /// The number of splices above which a patch is unlikely to hold them.
+    private static var maxPatchedSplices: Int { 8 }
+
+    /// Makes all changes of one command to a chunk, as `replace` does. Removing a chunk renumbers
+    /// those after it, so a command changes its last chunk first.
+    ///
+    /// - Parameter keepsRemovedLines: Whether a patch may record a removal.
+    mutating func apply(
+        _ splices: consuming [LineSplice], to index: Int, from source: [UInt8],
+        keepsRemovedLines: Bool, _ cache: ChunkCache?
+    ) throws(CommandFailure) {
+        var splices: [LineSplice] = consume splices
+        splices.sort(by: LineSplice.precedes)
+        guard let last = splices.last else { return }
+        try open(index, cache)
+        let size: Int = index < chunks.count ? chunks[index].bytes : 0
+        guard last.range.upperBound <= size else { throw .corruptChunks }
+        guard size > 0, splices.count <= Self.maxPatchedSplices else {
+            let text: [UInt8] = LineSplice.apply(splices, to: try text(index, cache), from: source)
+            return try replace(0..<size, of: index, with: text, mayPatch: false, cache)
+        }
+        for splice in splices.reversed() {
+            edit(index, splice, source, mayPatch: keepsRemovedLines || !splice.lines.isEmpty)
+        }
+        if splices.contains(where: { !$0.range.isEmpty }) { finishRemoval(from: index) }
+    }
+
+    /// Changes the text of an unstored chunk, and its patch if that stays small.
+    private mutating func edit(
+        _ index: Int, _ splice: LineSplice, _ source: [UInt8], mayPatch: Bool
+    ) {
         let slot = chunks[index].slot
-        let removed = Codec.count(Codec.lineFeed, in: unstored[slot].text, range)
-        let added = Codec.count(lines) - removed
-        let growth = lines.count - range.count
-        unstored[slot].text.replaceSubrange(range, with: lines)
+        let removed = Codec.count(Codec.lineFeed, in: unstored[slot].text, splice.range)
+        let added = Codec.count(Codec.lineFeed, in: source, splice.lines) - removed
+        let growth = splice.lines.count - splice.range.count
+        unstored[slot].text.replaceSubrange(splice.range, with: source[splice.lines])
         chunks[index].elements += added
         elements += added
         chunks[index].bytes += growth
         bytes += growth
-        guard chunks[index].bytes > 0 else { return removeChunks(index..<index + 1) }
-        let text = unstored[slot].text
-        if added < 0 { Position.adjust(&unstored[slot].bound, toChunk: text) }
         // In the root record, a line that begins with a tab would be taken for a chunk's.
-        guard var patch = unstored[slot].patch.take(), mayPatch, lines.first != Codec.tab else {
-            return
-        }
-        patch.replace(range, growth: growth, in: text)
+        guard var patch = unstored[slot].patch.take(), mayPatch,
+            source[splice.lines].first != Codec.tab
+        else { return }
+        let text = unstored[slot].text
+        patch.replace(splice.range, growth: growth, in: text)
         if patch.isSmall(forChunkOf: text.count) { unstored[slot].patch = patch }
+    }
+
+    /// Removes a chunk that has become empty, or fits its bound to the lines that are left.
+    private mutating func finishRemoval(from index: Int) {
+        guard chunks[index].bytes > 0 else { return removeChunks(index..<index + 1) }
+        let slot: Int = chunks[index].slot
+        let text: [UInt8] = unstored[slot].text
+        Position.adjust(&unstored[slot].bound, toChunk: text)
     }
 
     /// Requests the chunks that `remove` needs.
@@ -391,9 +459,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// Splits a chunk if it is unstored and larger than twice `size`. Each part has at most `size`
     /// bytes, or a single element.
     mutating func split(_ index: Int, to size: Int) {
-        guard chunks[index].bytes > 2 * size, chunks[index].elements > 1, isNew(index) else {
-            return
-        }
+        guard index < chunks.count, chunks[index].bytes > 2 * size, chunks[index].elements > 1,
+            isNew(index)
+        else { return }
         let old = unstored[chunks[index].slot]
         let text = Position.hasOrderedLines ? old.text : Self.sorted(old.text)
         var parts = [UnstoredChunk]()
@@ -429,7 +497,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
         let lines = Codec.lineRanges(in: text).map { (Position(line: $0, in: text), $0) }
         var sorted: [UInt8] = []
         sorted.reserveCapacity(text.count)
-        for (_, line) in lines.sorted(by: { $0.0 < $1.0 }) { sorted += text[line] }
+        for (_, line) in lines.sorted(by: { $0.0 < $1.0 }) { sorted.append(line, of: text) }
         return sorted
     }
 

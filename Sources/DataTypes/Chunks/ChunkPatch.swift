@@ -69,13 +69,14 @@ struct ChunkPatch: Equatable, Sendable {
     /// Finds the line of the named element without applying the patch.
     ///
     /// - Returns: The line, and its byte range in the patched text.
-    func line(of name: [UInt8], in chunk: [UInt8]) -> (range: Range<Int>, text: ArraySlice<UInt8>)?
+    func line(ofEscaped name: ArraySlice<UInt8>, in chunk: [UInt8])
+        -> (range: Range<Int>, text: ArraySlice<UInt8>)?
     {
-        if let line = Codec.line(of: name, in: lines), let start = offset(ofAdded: line) {
+        if let line = Codec.line(ofEscaped: name, in: lines), let start = offset(ofAdded: line) {
             return (start..<start + line.count, lines[line])
         }
         var next = 0
-        while let line = Codec.line(of: name, in: chunk, from: next) {
+        while let line = Codec.line(ofEscaped: name, in: chunk, from: next) {
             if let start = offset(ofStored: line) {
                 return (start..<start + line.count, chunk[line])
             }

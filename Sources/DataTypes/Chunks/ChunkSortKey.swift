@@ -73,6 +73,11 @@ struct NameHashSortKey: ChunkSortKey {
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }
 
     static func < (left: Self, right: Self) -> Bool { left.number < right.number }
+
+    /// Returns which of `count` equal ranges of hashes has this one.
+    func bucket(of count: Int) -> Int {
+        Int((number << 16).multipliedFullWidth(by: UInt64(count)).high)
+    }
 }
 
 extension ScoredMember: ChunkSortKey {

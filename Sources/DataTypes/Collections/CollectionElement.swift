@@ -50,6 +50,23 @@ enum CollectionTextCodec {
         text.append(lineFeed)
     }
 
+    /// Appends a column and the tab or line feed after it.
+    static func append(_ column: ArraySlice<UInt8>, endingWith end: UInt8, to text: inout [UInt8]) {
+        let start: Int = text.count
+        // The pointer does not escape, and the search stays within the text.
+        unsafe column.withUnsafeBufferPointer { unsafe text.append(contentsOf: $0) }
+        if unsafe grepvine_plain_end(text, start, text.count) < text.count {
+            text.replaceSubrange(start..., with: escaped(Array(column)))
+        }
+        text.append(end)
+    }
+
+    /// Returns the value of a hash field, without decoding its name.
+    static func value(on line: ArraySlice<UInt8>) -> [UInt8] {
+        var index: Int = line.startIndex + columnLength(of: line) + 1
+        return index < line.endIndex ? column(in: line, at: &index) : []
+    }
+
     static func escaped(_ part: [UInt8]) -> [UInt8] {
         // The C functions stay within the given length, and write one more byte for each escape.
         let count = unsafe grepvine_count_escapes(part, part.count)
@@ -108,7 +125,7 @@ enum CollectionTextCodec {
     static func column(in text: ArraySlice<UInt8>, at index: inout Int) -> [UInt8] {
         // The C functions stay within the given length, and an escape is longer than its byte.
         unsafe text[index...].withUnsafeBufferPointer { rest in
-            let length = unsafe grepvine_column_length(rest.baseAddress, rest.count)
+            let length = unsafe grepvine_column_end(rest.baseAddress, 0, rest.count)
             index += length
             return unsafe Array(unsafeUninitializedCapacity: length) { bytes, count in
                 count = unsafe grepvine_unescape(rest.baseAddress, length, bytes.baseAddress)

@@ -1,4 +1,5 @@
 import CLines
+import GrepvineDistCore
 
 /// Searches in a collection's text without decoding it. Each element is exactly one line, because
 /// line feeds in the data are escaped. The C functions read only between the offsets that they get,
@@ -60,12 +61,20 @@ extension CollectionTextCodec {
 
     /// Returns the offset of the first line for which `isBefore` is false, by binary search. The
     /// lines must be sorted.
-    static func firstLine(in lines: [UInt8], skipping isBefore: (ArraySlice<UInt8>) -> Bool) -> Int
-    {
-        var low = 0
+    ///
+    /// - Parameter stride: The expected distance from `start`. The search doubles it until it has
+    ///   passed the line.
+    static func firstLine(
+        in lines: [UInt8], from start: Int = 0, stride: Int = .max,
+        skipping isBefore: (ArraySlice<UInt8>) -> Bool
+    ) -> Int {
+        var low = start
         var high = lines.count
+        var stride: Int = stride
         while low < high {
-            let line = line(at: start(ofLineAt: (low + high) / 2, in: lines), in: lines)
+            stride = min(stride, (high - low) / 2)
+            let line = line(at: self.start(ofLineAt: low + stride, in: lines), in: lines)
+            stride = 2 * stride + line.count
             if isBefore(lines[line.dropLast()]) {
                 low = line.upperBound
             } else {
@@ -77,18 +86,50 @@ extension CollectionTextCodec {
 
     /// Returns the byte range of the name on a line, or nil if the name has escapes.
     static func plainName(on line: Range<Int>, in lines: [UInt8]) -> Range<Int>? {
-        for index in line {
-            if lines[index] == backslash { return nil }
-            if lines[index] == tab || lines[index] == lineFeed { return line.lowerBound..<index }
-        }
+        precondition(line.lowerBound >= 0 && line.upperBound <= lines.count)
+        let end: Int = unsafe grepvine_plain_end(lines, line.lowerBound, line.upperBound)
+        return end < line.upperBound && lines[end] == backslash ? nil : line.lowerBound..<end
+    }
+
+    /// Returns whether two lines have the same name.
+    static func haveEqualNames(
+        _ one: Range<Int>, in first: [UInt8], _ other: Range<Int>, in second: [UInt8]
+    ) -> Bool {
+        // Every byte of an array of bytes is initialised.
+        unsafe first.span.bytes.extracting(nameRange(on: one, in: first))
+            .hasSameBytes(as: second.span.bytes.extracting(nameRange(on: other, in: second)))
+    }
+
+    static func nameRange(on line: Range<Int>, in lines: [UInt8]) -> Range<Int> {
+        precondition(line.lowerBound >= 0 && line.upperBound <= lines.count)
         return line
+            .lowerBound..<(unsafe grepvine_column_end(lines, line.lowerBound, line.upperBound))
+    }
+
+    /// Returns the escaped name on a line.
+    static func name(on line: Range<Int>, in lines: [UInt8]) -> ArraySlice<UInt8> {
+        lines[nameRange(on: line, in: lines)]
+    }
+
+    /// Returns the number of bytes before the first tab or line feed.
+    static func columnLength(of text: ArraySlice<UInt8>) -> Int {
+        unsafe text.withUnsafeBufferPointer {
+            unsafe grepvine_column_end($0.baseAddress, 0, $0.count)
+        }
     }
 
     /// Returns the byte range of the first line from `start` with the named element, including its
     /// line feed, or nil if there is none.
     static func line(of name: [UInt8], in lines: [UInt8], from start: Int = 0) -> Range<Int>? {
-        let name = escaped(name)
-        let found = unsafe grepvine_find_line(lines, start, lines.count, name, name.count)
+        line(ofEscaped: escaped(name)[...], in: lines, from: start)
+    }
+
+    static func line(ofEscaped name: ArraySlice<UInt8>, in lines: [UInt8], from start: Int = 0)
+        -> Range<Int>?
+    {
+        let found: Int = unsafe name.withUnsafeBufferPointer {
+            unsafe grepvine_find_line(lines, start, lines.count, $0.baseAddress, $0.count)
+        }
         return found < 0 ? nil : line(at: found, in: lines)
     }
 }

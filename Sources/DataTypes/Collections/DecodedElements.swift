@@ -110,7 +110,7 @@ package struct DecodedElements {
             Self.skipTab(in: lines, at: &end),
             let group = ConsumerGroup(Self.column(of: lines, at: &end))
         else { return false }
-        for (position, name) in ([group.name] + group.consumers.map(\.name)).enumerated() {
+        for (position, name) in ([group.name] + group.consumers.all.map(\.name)).enumerated() {
             if position > 0 { text.append(Self.tab) }
             columns.append(text.count..<text.count + name.count)
             text += name

@@ -39,7 +39,7 @@ extension AtomicCommand {
         var stream = try StreamValue(value)
         guard stream.trimmedInFirstChunk > 0 else { return .ok }
         // The lowest ID selects the first chunk.
-        try stream.prepare([.lowest])
+        _ = try stream.loadedRuns(of: [.lowest])
         stream.dropTrimmedEntries()
         stream.store(in: &value)
         return .ok

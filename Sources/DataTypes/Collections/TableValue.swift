@@ -93,10 +93,11 @@ struct TableValue: Sendable {
 
     /// Returns the element with a name, unless it is a hash field that has expired.
     func element(_ name: [UInt8]) throws(CommandFailure) -> CollectionElement? {
+        let escaped: ArraySlice<UInt8> = Codec.escaped(name)[...]
         let line =
             hasNameIndex
-            ? try byName.line(of: name, in: chunk(of: name), context.chunks)
-            : try byScore.line(of: name, in: 0, context.chunks)
+            ? try byName.line(ofEscaped: escaped, in: chunk(of: name), context.chunks)
+            : try byScore.line(ofEscaped: escaped, in: 0, context.chunks)
         guard let line else { return nil }
         let element = Codec.element(line.text)
         return isLive(element) ? element : nil
@@ -106,20 +107,32 @@ struct TableValue: Sendable {
     func elements(named names: some Collection<[UInt8]>) throws(CommandFailure)
         -> [CollectionElement?]
     {
-        guard names.count > 1 else {
-            return try names.map { (name) throws(CommandFailure) in try element(name) }
+        try lines(named: names.lazy.map { $0[...] }).elements
+    }
+
+    /// Looks up the lines of many names.
+    func lines(named names: some Sequence<ArraySlice<UInt8>>) throws(CommandFailure) -> FoundLines {
+        let batch: NameBatch = NameBatch(names: names)
+        var found: FoundLines = FoundLines(for: batch)
+        try forEachLiveLine(of: batch) { found.add($1, of: $0) }
+        return found
+    }
+
+    /// Calls `body` with each item of a batch that names a live element, and with its line.
+    private func forEachLiveLine(
+        of batch: NameBatch, _ body: (NameBatch.Item, ArraySlice<UInt8>) -> Void
+    ) throws(CommandFailure) {
+        let hasExpired: (ArraySlice<UInt8>) -> Bool = expiryTest
+        func visit(_ item: NameBatch.Item, _ line: ChunkIndex<NameHashSortKey>.Line?) {
+            if let line, !hasExpired(line.text) { body(item, line.text) }
         }
-        var known: [GrepvineKey: CollectionElement?] = [:]
-        // Decoding all elements is faster than searching for a large share of them.
-        if names.count > max(64, count / 4), bytes <= context.maxLoadSize {
-            for element in try elements(0..<count) { known[GrepvineKey(element.name)] = element }
-        } else {
-            try prepare(names)
-            for name in names where known[GrepvineKey(name)] == nil {
-                known[GrepvineKey(name)] = .some(try element(name))
+        for run in try loadedRuns(of: batch) {
+            if hasNameIndex {
+                try byName.forEachLine(of: run, in: batch, context.chunks, visit)
+            } else {
+                try byScore.forEachLine(of: run, in: batch, context.chunks, visit)
             }
         }
-        return names.map { known[GrepvineKey($0)] ?? nil }
     }
 
     /// Returns the live elements in a range of ranks. Only a sorted set defines their order.
@@ -172,13 +185,28 @@ struct TableValue: Sendable {
         isChunked ? byName.index(of: NameHashSortKey(name)) : 0
     }
 
-    private func prepare(_ names: some Collection<[UInt8]>) throws(CommandFailure) {
-        guard isChunked, names.count > 1 else { return }
-        try byName.prepare(names.map(chunk(of:)), context.chunks)
+    /// Divides a batch by the chunks of `byName`. Throws unless all of them are loaded.
+    private func loadedRuns(of batch: NameBatch) throws(CommandFailure) -> [ChunkRun] {
+        let runs: [ChunkRun] = ChunkRun.runs(of: batch.items.indices) {
+            byName.index(of: batch.items[$0].key)
+        }
+        // A single chunk is requested when it is read.
+        if runs.count > 1 { try byName.prepare(runs.lazy.map(\.chunk), context.chunks) }
+        return runs
     }
 
     private func isLive(_ element: CollectionElement) -> Bool {
         element.expiry.map { $0 > context.now } ?? true
+    }
+
+    /// Whether fields may have expired. A small hash loses those when it is opened.
+    private var mayHaveExpiredFields: Bool { type == .hash && isChunked }
+
+    /// Returns a test of whether a line is that of an expired field. A method would copy the table
+    /// for each line.
+    private var expiryTest: (ArraySlice<UInt8>) -> Bool {
+        guard mayHaveExpiredFields else { return { _ in false } }
+        return { [now = context.now] in Codec.expiry(on: $0).map { $0 <= now } ?? false }
     }
 
     private func read(_ ranks: Range<Int>, maxLoadSize: Int, _ body: (ArraySlice<UInt8>) -> Void)
@@ -196,116 +224,128 @@ struct TableValue: Sendable {
     /// has passed is deleted.
     @discardableResult
     mutating func set(_ elements: [CollectionElement]) throws(CommandFailure) -> Int {
-        let lines = elements.map(Codec.line)
-        for (element, line) in zip(elements, lines) where line.count > context.maxElementSize {
+        try set(lines: Codec.encode(elements), mayHaveExpired: !elements.allSatisfy(isLive))
+    }
+
+    /// Does the same for encoded elements.
+    @discardableResult
+    mutating func set(lines text: [UInt8], mayHaveExpired: Bool = false) throws(CommandFailure)
+        -> Int
+    {
+        let limit: Int = context.maxElementSize
+        for line in Codec.lineRanges(in: text.count > limit ? text : []) where line.count > limit {
             // The limit may have been lowered since the element was stored.
-            guard let old = try self.element(element.name), old.value == element.value else {
-                throw .tooLarge("an element", line.count, limit: context.maxElementSize)
+            let new: CollectionElement = Codec.element(text[line])
+            guard let old = try element(new.name), old.value == new.value else {
+                throw .tooLarge("an element", line.count, limit: limit)
             }
         }
-        try prepare(elements.lazy.map { $0.name })
-        var added = 0
-        for (element, line) in zip(elements, lines) where try setByName(element.name, to: line) {
-            added += 1
-        }
-        if type == .hash, isChunked || !elements.allSatisfy(isLive) {
-            try removeExpiredFields(near: elements.lazy.map { $0.name })
-        }
-        return added
+        return try setByName(
+            NameBatch(lines: text), removesExpired: mayHaveExpiredFields || mayHaveExpired)
     }
 
     /// Removes elements, and returns how many of them existed.
     @discardableResult
-    mutating func remove(_ names: some Collection<[UInt8]>) throws(CommandFailure) -> Int {
-        var seen: Set<GrepvineKey> = []
-        let found = try elements(named: names).compactMap { $0 }.filter {
-            names.count == 1 || seen.insert(GrepvineKey($0.name)).inserted
+    mutating func remove(_ names: some Sequence<ArraySlice<UInt8>>) throws(CommandFailure) -> Int {
+        let batch: NameBatch = NameBatch(names: names)
+        guard type == .sortedSet else { return try removeByName(batch) }
+        var edits: [ScoreEdit] = []
+        try forEachLiveLine(of: batch) { _, line in
+            var start: Int = line.startIndex
+            let member: [UInt8] = Codec.column(in: line, at: &start)
+            let score: Double = ScoredMember.score(ofLine: line.dropLast())
+            edits.append(ScoreEdit(member: ScoredMember(member: member, score: score)))
         }
-        guard type != .sortedSet else {
-            let members = found.map { ScoredMember($0) }
-            try byScore.prepare(members.map(byScore.index(of:)), context.chunks)
-            if isChunked { try byName.prepare(found.map { chunk(of: $0.name) }, context.chunks) }
-            for member in members {
-                if isChunked { try removeByName(member.member) }
-                try removeByScore(member)
-            }
-            return found.count
-        }
-        let expired = type == .hash && isChunked ? try expiredFields(near: names) : []
-        for name in found.map({ $0.name }) + expired { try removeByName(name) }
-        return found.count
+        let runs: [ChunkRun] = try loadedRuns(sorting: &edits)
+        if isChunked { try removeByName(batch) }
+        try editByScore(edits, runs, from: [])
+        return edits.count
     }
 
     /// Removes the expired fields from the chunks of the given names.
-    mutating func removeExpiredFields(near names: some Collection<[UInt8]>) throws(CommandFailure) {
-        for name in try expiredFields(near: names) { try removeByName(name) }
+    mutating func removeExpiredFields(near names: some Sequence<[UInt8]>) throws(CommandFailure) {
+        let indexes: [Int] = Set(names.lazy.map(chunk(of:))).sorted(by: >)
+        try byName.prepare(indexes, context.chunks)
+        for index in indexes { try spliceByName(expiredLines(inChunk: index), index) }
     }
 
-    /// Does the same, but replaces a chunk in one step if many of its fields have expired.
-    mutating func purgeExpiredFields(near names: [[UInt8]]) throws(CommandFailure) {
-        guard isChunked else { return }
-        try prepare(names)
-        // A chunk that becomes empty is removed, which moves only those after it.
-        let chunks = Dictionary(names.map { (chunk(of: $0), $0) }) { first, _ in first }
-        for (index, name) in chunks.sorted(by: { $0.key > $1.key }) {
-            let text = try byName.text(index, context.chunks)
-            guard !text.isEmpty else { continue }
-            let live = StoredValue(text, .hash).unexpired(at: context.now)?.bytes ?? []
-            if text.count - live.count > ChunkPatch.maxSize {
-                byName.set(index, to: live)
-                isModified = true
-            } else if live.count < text.count {
-                try removeExpiredFields(near: [name])
+    private func expiredLines(inChunk index: Int) throws(CommandFailure) -> [LineSplice] {
+        let text: [UInt8] = try byName.text(index, context.chunks)
+        // A field without an expiry has one tab.
+        guard !text.isEmpty,
+            Codec.count(Codec.tab, in: text, text.indices) > byName.chunks[index].elements
+        else { return [] }
+        return Codec.expiringLines(in: text).compactMap { [now = context.now] in
+            $0.expiry <= now ? LineSplice(range: $0.line) : nil
+        }
+    }
+
+    /// Stores the last line of each name, and returns the number of new elements.
+    @discardableResult
+    private mutating func setByName(_ batch: NameBatch, removesExpired: Bool)
+        throws(CommandFailure) -> Int
+    {
+        let hasExpired: (ArraySlice<UInt8>) -> Bool = expiryTest
+        var added: Int = 0
+        for run in try loadedRuns(of: batch).reversed() {
+            var splices: [LineSplice] = []
+            var new: [NameBatch.Item] = []
+            var growth: Int = 0
+            try byName.forEachLine(of: run, in: batch, context.chunks) { item, old in
+                let line: Range<Int> = item.line
+                growth += line.count - (old?.range.count ?? 0)
+                guard let old else { return new.append(item) }
+                guard old.text != batch.text[line] else { return }
+                if hasExpired(old.text) { added += 1 }
+                splices.append(LineSplice(range: old.range, lines: line))
+            }
+            added += new.count
+            // A small collection keeps the order of insertion.
+            if !isChunked, context.fitsInRecord(bytes: bytes + growth) {
+                new.sort { $0.first < $1.first }
+            }
+            if !new.isEmpty { try byName.open(run.chunk, context.chunks) }
+            let end: Int = byName.chunks.isEmpty ? 0 : byName.chunks[run.chunk].bytes
+            for item in new {
+                splices.append(LineSplice(range: end..<end, lines: item.line))
+            }
+            try spliceByName(splices, run.chunk, from: batch.text)
+            if removesExpired { try spliceByName(expiredLines(inChunk: run.chunk), run.chunk) }
+            if isChunked {
+                byName.split(run.chunk, to: chunkSize)
+            } else if isModified {
+                splitIfLarge()
             }
         }
+        return added
     }
 
-    private func expiredFields(near names: some Collection<[UInt8]>) throws(CommandFailure)
-        -> [[UInt8]]
-    {
-        let indexes = names.map(chunk(of:))
-        var expired: [[UInt8]] = []
-        for index in indexes.count > 1 ? Set(indexes).sorted() : indexes {
-            let text = try byName.text(index, context.chunks)
-            guard !text.isEmpty,
-                Codec.count(Codec.tab, in: text, text.indices) > byName.chunks[index].elements
-            else { continue }
-            for (line, expiry) in Codec.expiringLines(in: text) where expiry <= context.now {
-                expired.append(Codec.element(text[line]).name)
+    /// Removes the named lines and the expired fields beside them. Returns how many were live.
+    @discardableResult
+    private mutating func removeByName(_ batch: NameBatch) throws(CommandFailure) -> Int {
+        let hasExpired: (ArraySlice<UInt8>) -> Bool = expiryTest
+        var removed: Int = 0
+        for run in try loadedRuns(of: batch).reversed() {
+            var splices: [LineSplice] = []
+            try byName.forEachLine(of: run, in: batch, context.chunks) { _, line in
+                if let line, !hasExpired(line.text) {
+                    splices.append(LineSplice(range: line.range))
+                }
             }
+            removed += splices.count
+            if mayHaveExpiredFields { splices += try expiredLines(inChunk: run.chunk) }
+            try spliceByName(splices, run.chunk)
         }
-        return expired
+        return removed
     }
 
-    /// Returns whether the element is new.
-    private mutating func setByName(_ name: [UInt8], to line: [UInt8]) throws(CommandFailure)
-        -> Bool
-    {
-        let index = chunk(of: name)
-        guard let (range, isNew) = try place(of: line, named: name, in: index) else { return false }
-        try byName.replace(range, of: index, with: line, context.chunks)
-        isModified = true
-        if isChunked { byName.split(index, to: chunkSize) } else { splitIfLarge() }
-        return isNew
-    }
-
-    /// Returns the bytes of a chunk that a line replaces; nil if the chunk has that line already.
-    private func place(of line: [UInt8], named name: [UInt8], in index: Int) throws(CommandFailure)
-        -> (range: Range<Int>, isNew: Bool)?
-    {
-        guard let old = try byName.line(of: name, in: index, context.chunks) else {
-            let end = byName.chunks.isEmpty ? 0 : byName.chunks[index].bytes
-            return (end..<end, true)
-        }
-        guard old.text != line[...] else { return nil }
-        return (old.range, isChunked && type == .hash && !isLive(Codec.element(old.text)))
-    }
-
-    private mutating func removeByName(_ name: [UInt8]) throws(CommandFailure) {
-        let index = chunk(of: name)
-        guard let line = try byName.line(of: name, in: index, context.chunks)?.range else { return }
-        try byName.replace(
-            line, of: index, with: [], mayPatch: context.keepsRemovedLines, context.chunks)
+    private mutating func spliceByName(
+        _ splices: [LineSplice], _ index: Int, from source: [UInt8] = []
+    ) throws(CommandFailure) {
+        guard !splices.isEmpty else { return }
+        try byName.apply(
+            splices, to: index, from: source, keepsRemovedLines: context.keepsRemovedLines,
+            context.chunks)
         isModified = true
     }
 
@@ -329,72 +369,85 @@ struct TableValue: Sendable {
     ///
     /// - Parameter changes: The members with their new scores, and their current ones.
     mutating func setScores(_ changes: [(new: ScoredMember, old: Double?)]) throws(CommandFailure) {
-        let lines = changes.map { Codec.line($0.new.element) }
-        var loaded = LoadedChunks(context.chunks)
-        for (change, line) in zip(changes, lines) {
-            if change.old == nil { try context.checkSize(ofLine: line.count) }
-            guard isChunked else { continue }
-            byName.prepare(chunk(of: change.new.member), &loaded)
-            byScore.prepare(byScore.index(of: change.new), &loaded)
-            guard let score = change.old else { continue }
-            let old = ScoredMember(member: change.new.member, score: score)
-            byScore.prepare(byScore.index(of: old), &loaded)
-        }
-        try loaded.requireLoaded()
-        var replaced: [ScoredMember] = []
-        for (change, line) in zip(changes, lines) {
-            if let old = change.old.map({ ScoredMember(member: change.new.member, score: $0) }) {
-                if isChunked { replaced.append(old) } else { try removeByScore(old) }
+        var text: [UInt8] = []
+        var edits: [ScoreEdit] = []
+        for (new, old) in changes {
+            let start: Int = text.count
+            Codec.append(new.element, to: &text)
+            edits.append(ScoreEdit(member: new, line: start..<text.count))
+            if let old {
+                edits.append(ScoreEdit(member: ScoredMember(member: new.member, score: old)))
+            } else {
+                try context.checkSize(ofLine: text.count - start)
             }
-            if isChunked { _ = try setByName(change.new.member, to: line) }
-            try insertByScore(change.new, line)
         }
-        for member in replaced { try removeByScore(member) }
+        let runs: [ChunkRun] = try loadedRuns(sorting: &edits)
+        if isChunked { try setByName(NameBatch(lines: text), removesExpired: false) }
+        try editByScore(edits, runs, from: text)
+        if !changes.isEmpty { splitIfLarge() }
     }
 
     mutating func remove(ranks: Range<Int>) throws(CommandFailure) {
         guard !ranks.isEmpty else { return }
-        var removed: [CollectionElement] = []
+        var text: [UInt8] = []
         if ranks.count == count {
             byName = ChunkIndex()
             isChunked = false
         } else if isChunked {
-            try read(ranks, maxLoadSize: .max) { Codec.decode($0, into: &removed) }
-            try byName.prepare(removed.map { chunk(of: $0.name) }, context.chunks)
+            try read(ranks, maxLoadSize: .max) { text += $0 }
         }
+        // The chunks by score are loaded now, so only this step can lack one.
+        try removeByName(NameBatch(lines: text))
         try byScore.remove(ranks, mayPatch: context.keepsRemovedLines, context.chunks)
         isModified = true
-        for element in removed { try removeByName(element.name) }
     }
 
-    private mutating func insertByScore(_ member: ScoredMember, _ line: [UInt8])
-        throws(CommandFailure)
-    {
-        let index = byScore.index(of: member)
-        try byScore.open(index, context.chunks)
-        let offset = Codec.firstLine(
-            in: try byScore.text(index, context.chunks), skipping: member.follows)
-        try byScore.replace(offset..<offset, of: index, with: line, context.chunks)
-        isModified = true
-        if isChunked { byScore.split(index, to: chunkSize) } else { splitIfLarge() }
+    /// The insertion of a member into `byScore`, or its removal.
+    private struct ScoreEdit {
+        let member: ScoredMember
+        /// The member's line in the source of the edits; empty for a removal.
+        var line: Range<Int> = 0..<0
     }
 
-    private mutating func removeByScore(_ member: ScoredMember) throws(CommandFailure) {
-        let index = byScore.index(of: member)
-        try byScore.open(index, context.chunks)
-        guard let line = Self.line(of: member, in: try byScore.text(index, context.chunks)) else {
-            return
+    /// Sorts edits, and divides them by the chunks of `byScore`. Throws unless these are loaded.
+    private func loadedRuns(sorting edits: inout [ScoreEdit]) throws(CommandFailure) -> [ChunkRun] {
+        edits.sort { $0.member < $1.member }
+        let runs: [ChunkRun] = ChunkRun.runs(of: edits.indices) {
+            byScore.index(of: edits[$0].member)
         }
-        try byScore.replace(
-            line, of: index, with: [], mayPatch: context.keepsRemovedLines, context.chunks)
-        isModified = true
+        try byScore.prepare(runs.lazy.map(\.chunk), context.chunks)
+        return runs
     }
 
-    /// A client can store lines that are out of order, and a binary search then misses the member.
-    private static func line(of member: ScoredMember, in text: [UInt8]) -> Range<Int>? {
-        let start = Codec.firstLine(in: text, skipping: member.follows)
-        return Codec.line(of: member.member, in: text, from: start)
-            ?? Codec.line(of: member.member, in: text)
+    private mutating func editByScore(
+        _ edits: [ScoreEdit], _ runs: [ChunkRun], from source: [UInt8]
+    ) throws(CommandFailure) {
+        for run in runs.reversed() {
+            try byScore.open(run.chunk, context.chunks)
+            let splices: [LineSplice] = Self.splices(
+                for: edits[run.items], in: try byScore.text(run.chunk, context.chunks))
+            try byScore.apply(
+                splices, to: run.chunk, from: source,
+                keepsRemovedLines: context.keepsRemovedLines, context.chunks)
+            isModified = true
+            if isChunked { byScore.split(run.chunk, to: chunkSize) }
+        }
+    }
+
+    private static func splices(for edits: ArraySlice<ScoreEdit>, in text: [UInt8]) -> [LineSplice]
+    {
+        var cursor: LineCursor = LineCursor(text, count: edits.count)
+        return edits.compactMap { edit in
+            let start: Int = cursor.advance(skipping: edit.member.follows)
+            guard edit.line.isEmpty else {
+                return LineSplice(range: start..<start, lines: edit.line)
+            }
+            // A client can store lines that are out of order, which the cursor then misses.
+            let name: [UInt8] = edit.member.member
+            let line: Range<Int>? =
+                Codec.line(of: name, in: text, from: start) ?? Codec.line(of: name, in: text)
+            return line.map { LineSplice(range: $0) }
+        }
     }
 
     // MARK: Chunks

@@ -93,7 +93,7 @@ extension AtomicCommand {
         guard value?.contentType.unchunked == .hash else { return .flag(false) }
         var hash = try TableValue(taking: &value, .hash, context)
         defer { hash.store(in: &value) }
-        try hash.purgeExpiredFields(near: arguments.copies(from: 1))
+        try hash.removeExpiredFields(near: arguments.copies(from: 1))
         return .flag(hash.isModified)
     }
 }

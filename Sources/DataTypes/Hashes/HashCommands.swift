@@ -41,7 +41,10 @@ extension AtomicCommand {
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let hash = try TableValue(value, .hash, context)
-            return .array(try hash.elements(named: arguments.copies(from: 1)).map(reply))
+            return .array(
+                try hash.lines(named: arguments.rest(1)).map { line in
+                    line.map { .bytes(CollectionTextCodec.value(on: $0)) } ?? .null
+                })
         },
         listing("hgetall", "Returns all fields and values of a hash.", .fieldsAndValues),
         listing("hkeys", "Returns all field names of a hash.", .fields),
@@ -143,9 +146,10 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             let hash = try TableValue(value, .hash, context)
             return .array(
-                try hash.elements(named: fieldArguments(arguments, 1)).map { field in
-                    .integer(
-                        field == nil ? -2 : field?.expiry.map { result($0, context.now) } ?? -1)
+                try hash.lines(named: fieldArguments(arguments, 1)).map { line in
+                    guard let line else { return .integer(-2) }
+                    let expiry: GrepvineTime? = CollectionTextCodec.expiry(on: line)
+                    return .integer(expiry.map { result($0, context.now) } ?? -1)
                 })
         }
     }
@@ -189,36 +193,44 @@ extension AtomicCommand {
         try arguments.requirePairs()
         var hash = try TableValue(taking: &value, .hash, context)
         defer { hash.store(in: &value) }
-        let all = arguments.all
-        return try hash.set(
-            stride(from: 1, to: all.count, by: 2).map {
-                CollectionElement(Array(all[$0]), Array(all[$0 + 1]))
-            })
+        var lines: [UInt8] = []
+        lines.reserveCapacity(arguments.all.size + arguments.count)
+        for (index, column) in arguments.rest(1).enumerated() {
+            let end: UInt8 = index % 2 == 0 ? CollectionTextCodec.tab : CollectionTextCodec.lineFeed
+            CollectionTextCodec.append(column, endingWith: end, to: &lines)
+        }
+        return try hash.set(lines: lines)
     }
 
     /// Calls `change` with the expiry of each named field, and returns its results. That of a field
     /// that does not exist is −2. A field is deleted if its new expiry has passed.
     private static func changeExpiry(
-        of names: [[UInt8]], in value: inout StoredValue?, _ context: Context,
+        of names: Slice<ArgumentVector>, in value: inout StoredValue?, _ context: Context,
         _ change: (inout GrepvineTime?) -> Int64
     ) throws(CommandFailure) -> CommandReply {
         var hash = try TableValue(taking: &value, .hash, context)
         defer { hash.store(in: &value) }
-        var changed = [CollectionElement]()
-        var positions = [GrepvineKey: Int]()
-        let replies = try hash.elements(named: names).map { found -> CommandReply in
-            guard let found else { return .integer(-2) }
-            let position = positions[GrepvineKey(found.name)] ?? changed.count
-            if position == changed.count { changed.append(found) }
-            positions[GrepvineKey(found.name)] = position
-            // An earlier argument has deleted the field.
-            if let expiry = changed[position].expiry, expiry <= context.now { return .integer(-2) }
-            return .integer(change(&changed[position].expiry))
+        let found: FoundLines = try hash.lines(named: names)
+        var expiries: [GrepvineTime?] = found.map { $0.flatMap(CollectionTextCodec.expiry) }
+        func hasExpired(_ expiry: GrepvineTime?) -> Bool {
+            expiry.map { $0 <= context.now } ?? false
         }
-        if changed.isEmpty {
-            try hash.removeExpiredFields(near: names)
+        let replies: [CommandReply] = found.firstPositions.map { position in
+            // An earlier argument may have deleted the field.
+            guard found[position] != nil, !hasExpired(expiries[position]) else {
+                return .integer(-2)
+            }
+            return .integer(change(&expiries[position]))
+        }
+        var lines: [UInt8] = []
+        for (position, expiry) in expiries.enumerated() {
+            guard let line = found[position] else { continue }
+            CollectionTextCodec.append(line, expiringAt: expiry, to: &lines)
+        }
+        if lines.isEmpty {
+            try hash.removeExpiredFields(near: names.lazy.map { Array($0) })
         } else {
-            try hash.set(changed)
+            try hash.set(lines: lines, mayHaveExpired: expiries.contains(where: hasExpired))
         }
         return .array(replies)
     }

@@ -24,7 +24,8 @@ extension AtomicCommand {
                 default: throw .syntax
                 }
             }
-            let pairs = try fieldArguments(arguments, reader.index, argumentsPerField: 2)
+            let pairs: [[UInt8]] = try fieldArguments(arguments, reader.index, argumentsPerField: 2)
+                .map { Array($0) }
             let names = stride(from: 0, to: pairs.count, by: 2).map { pairs[$0] }
             let old = try hash.elements(named: names)
             if let condition, old.contains(where: { ($0 != nil) != (condition == "FXX") }) {
@@ -59,7 +60,7 @@ extension AtomicCommand {
                 default: throw .syntax
                 }
             }
-            var found = try hash.elements(named: fieldArguments(arguments, reader.index))
+            var found = try hash.lines(named: fieldArguments(arguments, reader.index)).elements
             if let expiry, expiry <= context.now { found = takingOnce(found) }
             let values = CommandReply.array(found.map(reply))
             try values.checkSize(context.maxReplySize)
@@ -77,7 +78,8 @@ extension AtomicCommand {
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             let names = try fieldArguments(arguments, 1)
-            let values = CommandReply.array(takingOnce(try hash.elements(named: names)).map(reply))
+            let values = CommandReply.array(
+                takingOnce(try hash.lines(named: names).elements).map(reply))
             try values.checkSize(context.maxReplySize)
             try hash.remove(names)
             return values
@@ -87,8 +89,10 @@ extension AtomicCommand {
     /// Returns the fields as a command sees them that deletes each in turn: a field that is named
     /// again no longer exists.
     private static func takingOnce(_ fields: [CollectionElement?]) -> [CollectionElement?] {
-        var taken: Set<[UInt8]> = []
-        return fields.map { field in field.flatMap { taken.insert($0.name).inserted ? $0 : nil } }
+        var taken: Set<GrepvineKey> = []
+        return fields.map { field in
+            field.flatMap { taken.insert(GrepvineKey($0.name)).inserted ? $0 : nil }
+        }
     }
 
     /// Parses the time argument of a field's expiry. Unlike a key's, it may be 0, which deletes the
@@ -104,10 +108,10 @@ extension AtomicCommand {
     /// number matches.
     static func fieldArguments(
         _ arguments: CommandArguments, _ start: Int, argumentsPerField: Int = 1
-    ) throws(CommandFailure) -> [[UInt8]] {
+    ) throws(CommandFailure) -> Slice<ArgumentVector> {
         guard try arguments.option(start) == "FIELDS" else { throw .syntax }
         let count = try arguments.count(start + 1)
-        let rest = arguments.copies(from: start + 2)
+        let rest = arguments.rest(start + 2)
         guard count > 0, count <= rest.count, count * argumentsPerField == rest.count else {
             throw .error("ERR The `numfields` parameter must match the number of arguments")
         }

@@ -1,3 +1,4 @@
+import CLines
 package import GrepvineDistCore
 
 /// Converts between a value and the contents of its record, which differ only for an unchunked hash
@@ -65,12 +66,41 @@ extension StoredValue {
 extension CollectionTextCodec {
     /// Returns the lines of a hash's fields that have an expiry, which is their third column.
     static func expiringLines(in text: [UInt8]) -> [(line: Range<Int>, expiry: GrepvineTime)] {
-        lineRanges(in: text).compactMap { line in
-            guard count(tab, in: text, line) > 1 else { return nil }
-            var start = line.lowerBound
-            for _ in 0..<2 { start = (text[start...].firstIndex(of: tab) ?? start) + 1 }
-            let digits = text[start..<line.upperBound].prefix { $0 != tab && $0 != lineFeed }
-            return Int64(decimal: Array(digits)).map { (line, GrepvineTime(milliseconds: $0)) }
+        lineRanges(in: text).compactMap { line in expiry(on: text[line]).map { (line, $0) } }
+    }
+
+    /// Appends the line of a field with another expiry.
+    static func append(
+        _ line: ArraySlice<UInt8>, expiringAt expiry: GrepvineTime?, to text: inout [UInt8]
+    ) {
+        let nameEnd: Int = line.startIndex + columnLength(of: line)
+        if nameEnd < line.endIndex, line[nameEnd] == tab {
+            text += line[...(nameEnd + columnLength(of: line[(nameEnd + 1)...]))]
+        } else {
+            text += line[..<nameEnd] + [tab]
+        }
+        if let expiry {
+            text.append(tab)
+            if expiry.milliseconds < 0 { text.append(UInt8(ascii: "-")) }
+            text.append(decimal: expiry.milliseconds.magnitude)
+        }
+        text.append(lineFeed)
+    }
+
+    static func expiry(on line: ArraySlice<UInt8>) -> GrepvineTime? {
+        // The searches stay within the line, and the pointer does not escape.
+        let digits: Range<Int> = unsafe line.withUnsafeBufferPointer { bytes in
+            var start: Int = 0
+            for _ in 0..<2 where start < bytes.count {
+                start = unsafe grepvine_column_end(bytes.baseAddress, start, bytes.count) + 1
+            }
+            guard start < bytes.count else { return 0..<0 }
+            return start..<(unsafe grepvine_column_end(bytes.baseAddress, start, bytes.count))
+        }
+        guard !digits.isEmpty else { return nil }
+        let start: Int = line.startIndex + digits.lowerBound
+        return Int64(decimal: line[start..<start + digits.count]).map {
+            GrepvineTime(milliseconds: $0)
         }
     }
 }

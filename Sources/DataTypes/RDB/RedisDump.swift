@@ -377,15 +377,17 @@ extension RedisDump {
         for (name, seenTime, ids) in consumers {
             for id in ids where owners.updateValue(name, forKey: id) != nil { return nil }
             let range = ids.min().map { $0...(ids.max() ?? $0) }
-            group.consumers.append(
-                .init(name: name, seenTime: seenTime, pendingCount: ids.count, pendingRange: range))
+            guard group.consumers[name] == nil else { return nil }
+            group.consumers[name] =
+                .init(name: name, seenTime: seenTime, pendingCount: ids.count, pendingRange: range)
         }
+        group.consumers.mergeIfLarge()
         guard owners.count == deliveries.count else { return nil }
         for (id, time, count) in deliveries {
             guard let owner = owners[id] else { return nil }
-            let line = PendingEntry(id, to: owner, at: time, count: count).line
-            group.pending.lines += line
-            size += line.count
+            let start: Int = group.pending.lines.count
+            PendingEntry(id, to: owner, at: time, count: count).write(to: &group.pending.lines)
+            size += group.pending.lines.count - start
             guard allows(size: size) else { return nil }
         }
         return group

@@ -9,7 +9,13 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var set = try TableValue(taking: &value, .set, context)
             defer { set.store(in: &value) }
-            return .count(try set.set(arguments.rest(1).map { CollectionElement(Array($0)) }))
+            var lines: [UInt8] = []
+            lines.reserveCapacity(arguments.all.size + arguments.count)
+            for member in arguments.rest(1) {
+                CollectionTextCodec.append(
+                    member, endingWith: CollectionTextCodec.lineFeed, to: &lines)
+            }
+            return .count(try set.set(lines: lines))
         },
         .writes(
             "srem", -3, "set", "Removes members from a set.", traits: [.fast, .removes],
@@ -30,8 +36,7 @@ extension AtomicCommand {
             traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let found = try TableValue(value, .set, context).elements(
-                named: arguments.copies(from: 1))
+            let found = try TableValue(value, .set, context).lines(named: arguments.rest(1))
             return .array(found.map { .flag($0 != nil) })
         },
         .writes(
@@ -46,7 +51,7 @@ extension AtomicCommand {
             let names = try set.elements(at: ranks).map { $0.name }
             let taken = names.map { CommandReply.bytes($0) }
             try CommandReply.set(taken).checkSize(context.maxReplySize)
-            try set.remove(names)
+            try set.remove(names.lazy.map { $0[...] })
             return arguments.count > 1 ? .set(taken) : taken.first ?? .null
         },
         .reads(
@@ -86,7 +91,7 @@ extension AtomicCommand {
         { (value, arguments, context) throws(CommandFailure) in
             var table = try TableValue(taking: &value, type, context)
             defer { table.store(in: &value) }
-            return .count(try table.remove(arguments.copies(from: 1)))
+            return .count(try table.remove(arguments.rest(1)))
         }
     }
 }

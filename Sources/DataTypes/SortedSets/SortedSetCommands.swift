@@ -208,23 +208,20 @@ extension AtomicCommand {
     ) throws(CommandFailure) -> CommandReply {
         var set = try TableValue(taking: &value, .sortedSet, context)
         defer { set.store(in: &value) }
-        let stored = try set.elements(named: command.pairs.lazy.map { $0.member })
-        var changes: [(new: ScoredMember, old: Double?)] = []
-        var positions = [GrepvineKey: Int]()
+        let found: FoundLines = try set.lines(named: command.pairs.lazy.map { $0.member[...] })
+        let old: [Double?] = found.map { $0.map { ScoredMember.score(ofLine: $0.dropLast()) } }
+        var scores: [Double?] = old
         var tally = ZAddArguments.Tally()
-        for (pair, element) in zip(command.pairs, stored) {
-            let old = element.map { ScoredMember($0).score }
-            let position = positions[GrepvineKey(pair.member)]
-            let current = position.map { changes[$0].new.score } ?? old
-            guard let score = try command.score(of: pair, after: current, &tally) else { continue }
-            if let position {
-                changes[position].new.score = score
-            } else {
-                if stored.count > 1 { positions[GrepvineKey(pair.member)] = changes.count }
-                changes.append((ScoredMember(member: pair.member, score: score), old))
-            }
+        for (pair, position) in zip(command.pairs, found.firstPositions) {
+            let current: Double? = scores[position]
+            scores[position] = try command.score(of: pair, after: current, &tally) ?? current
         }
-        changes.removeAll { $0.new.score == $0.old }
+        let changes: [(new: ScoredMember, old: Double?)] = scores.indices.compactMap { position in
+            guard let score = scores[position], score != old[position] else { return nil }
+            return (
+                ScoredMember(member: command.pairs[position].member, score: score), old[position]
+            )
+        }
         try set.setScores(changes)
         return command.reply(tally)
     }

@@ -1,56 +1,44 @@
 /// A consumer group of a stream, with its consumers and its pending entries list.
 struct ConsumerGroup: Equatable, Sendable {
-    struct Consumer: Equatable, Sendable {
-        let name: [UInt8]
-        /// The time of the consumer's last recorded read or claim, as a Unix time in milliseconds.
-        var seenTime: Int64
-        var pendingCount = 0
-        /// A range that contains the IDs of the consumer's pending entries, or nil if it has none.
-        /// Acknowledging some of the entries does not narrow the range.
-        var pendingRange: ClosedRange<StreamID>?
-    }
-
     let name: [UInt8]
     /// The ID of the newest entry delivered to any consumer of the group.
     var lastDeliveredID: StreamID
-    var consumers: [Consumer] = []
+    var consumers: ConsumerTable = ConsumerTable()
     var pending = PendingEntryList()
 
     /// Updates a consumer's seen time, creating the consumer if needed.
     mutating func markSeen(_ consumer: [UInt8], at time: Int64) {
-        let index = indexCreating(consumer)
-        consumers[index].seenTime = time
+        consumers.update(consumer) { $0.seenTime = time }
+        consumers.mergeIfLarge()
     }
 
     /// Updates a consumer's seen time at most once per `interval` milliseconds. Returns false if
     /// nothing changed.
     mutating func markSeen(_ consumer: [UInt8], at time: Int64, every interval: Int64) -> Bool {
-        let seenTime = consumers.first { $0.name == consumer }?.seenTime
-        guard seenTime.map({ time - $0 >= interval }) ?? true else { return false }
+        guard consumers[consumer].map({ time - $0.seenTime >= interval }) ?? true else {
+            return false
+        }
         markSeen(consumer, at: time)
         return true
-    }
-
-    private mutating func indexCreating(_ consumer: [UInt8]) -> Int {
-        if let index = consumers.firstIndex(where: { $0.name == consumer }) { return index }
-        consumers.append(Consumer(name: consumer, seenTime: 0))
-        return consumers.count - 1
     }
 
     /// Updates the consumers' counts and ranges after a change to the pending entries list.
     fileprivate mutating func count(added: [PendingEntry], removed: [PendingEntry]) {
         for entry in removed {
-            let index = indexCreating(entry.consumer)
-            consumers[index].pendingCount = max(0, consumers[index].pendingCount - 1)
-            if consumers[index].pendingCount == 0 { consumers[index].pendingRange = nil }
+            consumers.update(entry.consumer) { consumer in
+                consumer.pendingCount = max(0, consumer.pendingCount - 1)
+                if consumer.pendingCount == 0 { consumer.pendingRange = nil }
+            }
         }
         for entry in added {
-            let index = indexCreating(entry.consumer)
-            let range = consumers[index].pendingRange ?? entry.id...entry.id
-            consumers[index].pendingCount += 1
-            consumers[index].pendingRange =
-                min(range.lowerBound, entry.id)...max(range.upperBound, entry.id)
+            consumers.update(entry.consumer) { consumer in
+                let range = consumer.pendingRange ?? entry.id...entry.id
+                consumer.pendingCount += 1
+                consumer.pendingRange =
+                    min(range.lowerBound, entry.id)...max(range.upperBound, entry.id)
+            }
         }
+        consumers.mergeIfLarge()
     }
 }
 
@@ -58,50 +46,40 @@ struct ConsumerGroup: Equatable, Sendable {
 
 extension ConsumerGroup {
     /// The encoded group without its pending entries. The first line has the name, the last
-    /// delivered ID and, if the pending entries list has chunks, its `lastChunkedID`. Each consumer
-    /// has a line with `@` and its name, its seen time, and the number and range of its pending
-    /// entries.
+    /// delivered ID and, if the pending entries list has chunks, its `lastChunkedID`. The lines of
+    /// the `ConsumerTable` follow.
     var text: [UInt8] {
         var ids = lastDeliveredID.text
         if !pending.chunkIndex.chunks.isEmpty { ids += [Self.space] + pending.lastChunkedID.text }
-        let lines = consumers.map { consumer in
-            var value = Array("\(consumer.seenTime)".utf8)
-            if let range = consumer.pendingRange {
-                value += " \(consumer.pendingCount) ".utf8
-                value += range.lowerBound.text + [Self.space] + range.upperBound.text
-            }
-            return CollectionElement([UInt8(ascii: "@")] + consumer.name, value)
-        }
-        return CollectionTextCodec.encode([CollectionElement(name, ids)] + lines)
+        return CollectionTextCodec.line(CollectionElement(name, ids)) + consumers.text
     }
 
     private static let space = UInt8(ascii: " ")
 
-    /// Decodes a group. Only 0.1.0 stored the pending entries here, one on each further line.
+    /// Decodes a group. Its consumers may be stored in any order. Only 0.1.0 stored the pending
+    /// entries here, one on each further line.
     init?(_ text: [UInt8]) {
-        let elements = CollectionTextCodec.decode(text)
-        let ids = (elements.first?.value ?? []).split(separator: Self.space).map { StreamID($0) }
-        guard let first = elements.first, let lastDeliveredID = ids.first ?? nil else { return nil }
+        let end: Int = CollectionTextCodec.end(ofFirst: 1, in: text)
+        let first: CollectionElement = CollectionTextCodec.element(text[..<end])
+        let ids = (first.value ?? []).split(separator: Self.space).map { StreamID($0) }
+        guard let lastDeliveredID = ids.first ?? nil else { return nil }
         self.init(name: first.name, lastDeliveredID: lastDeliveredID)
         if ids.count > 1 { pending.lastChunkedID = ids[1] ?? .lowest }
-        consumers = elements.dropFirst().filter { $0.name.first == UInt8(ascii: "@") }
-            .map(Self.consumer)
-        guard consumers.count < elements.count - 1 else { return }
-        let entries = elements.dropFirst().compactMap { PendingEntry($0) }
-        pending.lines = entries.flatMap(\.line)
-        count(added: entries, removed: [])
-    }
-
-    private static func consumer(_ element: CollectionElement) -> Consumer {
-        let columns = (element.value ?? []).split(separator: space).map { Array($0) }
-        var consumer = Consumer(
-            name: Array(element.name.dropFirst()),
-            seenTime: StreamValue.clamped(Int64(decimal: columns.first ?? [])))
-        if columns.count == 4, let first = StreamID(columns[2]), let last = StreamID(columns[3]) {
-            consumer.pendingCount = Int(StreamValue.clamped(Int64(decimal: columns[1])))
-            consumer.pendingRange = first...max(first, last)
+        let lines: [UInt8] = Array(text[end...])
+        if let table = ConsumerTable(sortedLines: lines) {
+            consumers = table
+            return
         }
-        return consumer
+        let elements: [CollectionElement] = CollectionTextCodec.decode(lines)
+        let stored: [ConsumerTable.Consumer] =
+            elements
+            .filter { $0.name.first == ConsumerTable.Consumer.mark }
+            .map(ConsumerTable.Consumer.init)
+        for consumer in stored { consumers[consumer.name] = consumer }
+        let entries: [PendingEntry] =
+            stored.count < elements.count ? elements.compactMap { PendingEntry($0) } : []
+        for entry in entries { entry.write(to: &pending.lines) }
+        count(added: entries, removed: [])
     }
 }
 
@@ -118,8 +96,7 @@ extension StreamValue {
         var last = last
         var limit = limit
         if let consumer {
-            guard let owner = groups[group].consumers.first(where: { $0.name == consumer }),
-                let range = owner.pendingRange
+            guard let owner = groups[group].consumers[consumer], let range = owner.pendingRange
             else { return [] }
             first = max(first, range.lowerBound)
             last = min(last, range.upperBound)
@@ -132,16 +109,26 @@ extension StreamValue {
         }
     }
 
+    /// Pairs pending entries with the stream's entries, which may have been deleted.
+    func entries(of pending: [PendingEntry]) throws(CommandFailure) -> [(PendingEntry, Entry?)] {
+        // A client can store pending entries that are out of order.
+        let sorted: [PendingEntry] = pending.sorted { $0.id < $1.id }
+        return Array(zip(sorted, try entries(withIDs: sorted.map(\.id))))
+    }
+
     /// Removes pending entries, and then adds or replaces others. Returns the number of entries
     /// that were removed or replaced.
     @discardableResult
     mutating func updatePending(
         inGroup group: Int, removing ids: [StreamID] = [], adding entries: [PendingEntry] = []
     ) throws(CommandFailure) -> Int {
-        var byID: [StreamID: PendingEntryList.Change] = [:]
-        for id in ids { byID[id] = (id, nil) }
-        for entry in entries { byID[entry.id] = (entry.id, entry) }
-        let changes = byID.values.sorted { $0.id < $1.id }
+        let all: [PendingEntryList.Change] = ids.map { ($0, nil) } + entries.map { ($0.id, $0) }
+        var changes: [PendingEntryList.Change] = []
+        // The sort is stable, so the last change of an ID stays.
+        for change in all.sorted(by: { $0.id < $1.id }) {
+            if changes.last?.id == change.id { changes.removeLast() }
+            changes.append(change)
+        }
         var loaded = LoadedChunks(loadedChunks.known)
         let replaced = try groups[group].pending.apply(changes, &loaded)
         groups[group].count(added: changes.compactMap { $0.entry }, removed: replaced)

@@ -90,8 +90,7 @@ extension AtomicCommand {
         guard let (first, last) = try group.pending.bounds(&loaded) else {
             return .array([.integer(0), .null, .null, .null])
         }
-        let consumers = group.consumers.filter { $0.pendingCount > 0 }
-            .sorted { $0.name.lexicographicallyPrecedes($1.name) }
+        let consumers = group.consumers.all.filter { $0.pendingCount > 0 }
         return .array([
             .count(group.pending.count), .bytes(first.text), .bytes(last.text),
             .array(consumers.map { .array([.bytes($0.name), .text("\($0.pendingCount)")]) }),
@@ -131,24 +130,28 @@ extension AtomicCommand {
             }
         }
         stream.groups[position].markSeen(consumer, at: now)
-        try stream.prepare(ids)
+        let sorted: [StreamID] = ids.sorted()
+        let entries: [StreamValue.Entry?] = try stream.entries(withIDs: sorted)
         var loaded = LoadedChunks(stream.loadedChunks.known)
-        var pending = try stream.groups[position].pending.entries(withIDs: ids, &loaded)
+        var pending = try stream.groups[position].pending.entries(withIDs: sorted, &loaded)
         var claimed: [StreamValue.Entry] = []
         var deletedIDs: [StreamID] = []
+        var delivered: [PendingEntry] = []
         for id in ids {
-            guard let entry = try stream.entry(id) else {
+            let rank: Int = sorted.indices.partitionPoint { sorted[$0] < id }
+            guard let entry = entries[rank] else {
                 deletedIDs.append(id)
                 continue
             }
-            guard pending[id].map({ now - $0.deliveryTime >= idle }) ?? isForced else { continue }
-            let deliveries = (pending[id]?.deliveryCount ?? 0) + (isJustID ? 0 : 1)
-            pending[id] = PendingEntry(
+            guard pending[rank].map({ now - $0.deliveryTime >= idle }) ?? isForced else { continue }
+            let deliveries = (pending[rank]?.deliveryCount ?? 0) + (isJustID ? 0 : 1)
+            let delivery: PendingEntry = PendingEntry(
                 id, to: consumer, at: time < 0 ? now : min(time, now), count: count ?? deliveries)
+            pending[rank] = delivery
+            delivered.append(delivery)
             claimed.append(entry)
         }
-        try stream.updatePending(
-            inGroup: position, removing: deletedIDs, adding: claimed.compactMap { pending[$0.id] })
+        try stream.updatePending(inGroup: position, removing: deletedIDs, adding: delivered)
         stream.store(in: &value)
         return .array(claimed.map { isJustID ? .bytes($0.id.text) : $0.reply })
     }
@@ -183,9 +186,8 @@ extension AtomicCommand {
         var claimed: [StreamValue.Entry] = []
         var deletedIDs: [StreamID] = []
         var delivered: [PendingEntry] = []
-        try stream.prepare(old.map(\.id))
-        for pending in old {
-            guard let entry = try stream.entry(pending.id) else {
+        for (pending, entry) in try stream.entries(of: Array(old)) {
+            guard let entry else {
                 deletedIDs.append(pending.id)
                 continue
             }

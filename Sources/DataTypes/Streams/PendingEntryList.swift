@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// An item of the pending entries list: an entry that was delivered to a consumer and is not yet
 /// acknowledged.
 struct PendingEntry: Equatable, Sendable {
@@ -16,19 +18,28 @@ struct PendingEntry: Equatable, Sendable {
 
     /// Decodes a pending entry. Returns nil if the element is malformed.
     init?(_ element: CollectionElement) {
-        let columns = (element.value ?? []).split(
-            separator: UInt8(ascii: " "), maxSplits: 2, omittingEmptySubsequences: false)
-        guard columns.count == 3 else { return nil }
+        let value: [UInt8] = element.value ?? []
+        guard let first = value.firstIndex(of: Self.space),
+            let second = value[(first + 1)...].firstIndex(of: Self.space)
+        else { return nil }
         self.init(
-            StreamID(startOf: element.name[...]), to: Array(columns[2]),
-            at: Int64(decimal: Array(columns[0])) ?? 0,
-            count: Int64(decimal: Array(columns[1])) ?? 0)
+            StreamID(startOf: element.name[...]), to: Array(value[(second + 1)...]),
+            at: Int64(decimal: value[..<first]) ?? 0,
+            count: Int64(decimal: value[(first + 1)..<second]) ?? 0)
     }
 
-    /// The stored line: `@` and the ID, then the delivery time, delivery count and consumer.
-    var line: [UInt8] {
-        let value = Array("\(deliveryTime) \(deliveryCount) ".utf8) + consumer
-        return CollectionTextCodec.encode([CollectionElement([UInt8(ascii: "@")] + id.text, value)])
+    private static var space: UInt8 { UInt8(ascii: " ") }
+
+    /// Appends the stored line: `@` and the ID, then the delivery time, delivery count and consumer.
+    func write(to text: inout [UInt8]) {
+        text.append(UInt8(ascii: "@"))
+        id.write(to: &text)
+        CollectionTextCodec.appendColumn(Int(deliveryTime), to: &text)
+        text.append(Self.space)
+        text.append(decimal: UInt64(deliveryCount))
+        text.append(Self.space)
+        text += CollectionTextCodec.escaped(consumer)
+        text.append(CollectionTextCodec.lineFeed)
     }
 }
 
@@ -79,17 +90,26 @@ struct PendingEntryList: Equatable, Sendable {
         return (StreamID(startOf: first[...]), StreamID(startOf: last[start...]))
     }
 
+    /// Divides ascending IDs by part. Throws unless all of these parts are loaded.
+    private func loadedRuns(of ids: [StreamID], _ loaded: inout LoadedChunks)
+        throws(CommandFailure) -> [ChunkRun]
+    {
+        let runs: [ChunkRun] = ChunkRun.runs(of: ids.indices) { part(of: ids[$0]) }
+        for run in runs { chunkIndex.prepare(run.chunk, &loaded) }
+        try loaded.requireLoaded()
+        return runs
+    }
+
+    /// Returns the pending entry of each of some ascending IDs.
     func entries(
         withIDs ids: [StreamID], _ loaded: inout LoadedChunks
-    ) throws(CommandFailure) -> [StreamID: PendingEntry] {
-        var found: [StreamID: PendingEntry] = [:]
-        for id in ids {
-            let text = text(of: part(of: id), &loaded)
-            guard let line = StreamValue.line(of: id, in: text) else { continue }
-            found[id] = PendingEntry(CollectionTextCodec.element(text[line]))
+    ) throws(CommandFailure) -> [PendingEntry?] {
+        try loadedRuns(of: ids, &loaded).flatMap { run in
+            let text: [UInt8] = text(of: run.chunk, &loaded)
+            return StreamValue.lines(of: ids[run.items], in: text).map {
+                $0.isEmpty ? nil : PendingEntry(CollectionTextCodec.element(text[$0]))
+            }
         }
-        try loaded.requireLoaded()
-        return found
     }
 
     /// Returns the first `limit` entries in a range of IDs that satisfy `isIncluded`.
@@ -140,41 +160,32 @@ struct PendingEntryList: Equatable, Sendable {
     mutating func apply(
         _ changes: [Change], _ loaded: inout LoadedChunks
     ) throws(CommandFailure) -> [PendingEntry] {
-        let byPart = Dictionary(grouping: changes) { part(of: $0.id) }.sorted { $0.key > $1.key }
-        for (part, _) in byPart { _ = text(of: part, &loaded) }
-        try loaded.requireLoaded()
+        let ids: [StreamID] = changes.map(\.id)
         var replaced: [PendingEntry] = []
         // Later parts come first, because removing a chunk renumbers the parts after it.
-        for (part, changes) in byPart {
-            let old = text(of: part, &loaded)
-            let new = Self.applying(changes, to: old, replaced: &replaced)
-            if part == lastPart {
+        for run in try loadedRuns(of: ids, &loaded).reversed() {
+            let old = text(of: run.chunk, &loaded)
+            var source: [UInt8] = []
+            var splices: [LineSplice] = []
+            for (change, line) in zip(
+                changes[run.items], StreamValue.lines(of: ids[run.items], in: old))
+            {
+                if !line.isEmpty, let entry = PendingEntry(CollectionTextCodec.element(old[line])) {
+                    replaced.append(entry)
+                }
+                let start: Int = source.count
+                change.entry?.write(to: &source)
+                splices.append(LineSplice(range: line, lines: start..<source.count))
+            }
+            let new: [UInt8] = LineSplice.apply(splices, to: old, from: source)
+            if run.chunk == lastPart {
                 lines = new
-            } else if new != old {
-                setChunk(part, to: new, &loaded)
+            } else if !new.hasSameBytes(as: old) {
+                setChunk(run.chunk, to: new, &loaded)
             }
         }
         try loaded.requireLoaded()
         return replaced
-    }
-
-    private static func applying(
-        _ changes: [Change], to old: [UInt8], replaced: inout [PendingEntry]
-    ) -> [UInt8] {
-        var new = [UInt8]()
-        var copied = 0
-        for change in changes {
-            let start = max(copied, StreamValue.offset(notBelow: change.id, in: old))
-            new += old[copied..<start]
-            copied = start
-            if start < old.count, StreamID(startOf: old[start...]) == change.id {
-                copied = CollectionTextCodec.end(ofFirst: 1, in: old, from: start)
-                let element = CollectionTextCodec.element(old[start..<copied])
-                if let entry = PendingEntry(element) { replaced.append(entry) }
-            }
-            if let entry = change.entry { new += entry.line }
-        }
-        return new + old[copied...]
     }
 
     /// Replaces a chunk. A small remainder joins the previous chunk, so that scattered entries that

@@ -11,10 +11,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
-            let ids = try arguments.copies(from: 1).map(entryID)
-            try stream.prepare(ids)
-            var count = 0
-            for idArgument in ids where try stream.delete(idArgument) { count += 1 }
+            let count: Int = try stream.delete(arguments.copies(from: 1).map(entryID))
             if count > 0 { stream.store(in: &value) }
             return .count(count)
         },

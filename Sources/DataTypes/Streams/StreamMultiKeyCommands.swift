@@ -142,11 +142,9 @@ extension TransactionContext {
         let pending = try stream.pendingEntries(
             inGroup: group, of: consumer, from: first, limit: limit)
         try AtomicCommand.requireFitsInReply(pending)
-        try stream.prepare(pending.map(\.id))
         var replies: [CommandReply] = []
         var delivered: [PendingEntry] = []
-        for old in pending {
-            let entry = try stream.entry(old.id)
+        for (old, entry) in try stream.entries(of: pending) {
             replies.append(entry?.reply ?? .array([.bytes(old.id.text), .null]))
             guard entry != nil else { continue }
             delivered.append(
@@ -214,7 +212,7 @@ extension TransactionContext {
         case "CREATECONSUMER":
             let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
             let consumer = try arguments.copy(4)
-            let isNew = !stream.groups[position].consumers.contains { $0.name == consumer }
+            let isNew = stream.groups[position].consumers[consumer] == nil
             if isNew {
                 stream.groups[position].markSeen(consumer, at: transaction.context.now.milliseconds)
             }
@@ -224,7 +222,7 @@ extension TransactionContext {
             let consumer = try arguments.copy(4)
             let ids = try stream.pendingEntries(inGroup: position, of: consumer).map(\.id)
             reply = .count(try stream.updatePending(inGroup: position, removing: ids))
-            stream.groups[position].consumers.removeAll { $0.name == consumer }
+            stream.groups[position].consumers[consumer] = nil
         default: throw .error("ERR unknown subcommand '\(subcommand)' of XGROUP")
         }
         stream.store(in: &value)
@@ -258,7 +256,7 @@ extension TransactionContext {
             let group = stream.groups[
                 try AtomicCommand.groupIndex(arguments.copy(3), of: stream, arguments.name)]
             return .array(
-                group.consumers.map { consumer in
+                group.consumers.all.map { consumer in
                     let idle = CommandReply.integer(max(0, now - consumer.seenTime))
                     return .map([
                         .text("name"), .bytes(consumer.name), .text("pending"),
@@ -334,7 +332,7 @@ extension TransactionContext {
                 .integer(pending.deliveryCount),
             ])
         }
-        let consumers = try group.consumers.map { consumer throws(CommandFailure) in
+        let consumers = try group.consumers.all.map { consumer throws(CommandFailure) in
             let delivered = try stream.pendingEntries(
                 inGroup: position, of: consumer.name, limit: limit)
             let pending = delivered.map { pending in

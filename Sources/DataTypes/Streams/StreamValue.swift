@@ -46,10 +46,14 @@ struct StreamID: Hashable, Comparable, Sendable {
     var text: [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(24)
+        write(to: &text)
+        return text
+    }
+
+    func write(to text: inout [UInt8]) {
         text.append(decimal: time)
         text.append(UInt8(ascii: "-"))
         text.append(decimal: sequence)
-        return text
     }
 
     /// The preceding ID, or nil for the lowest possible ID.
@@ -127,7 +131,8 @@ struct StreamValue: Equatable, Sendable {
     private static let deletedLine = Array("@deleted".utf8)
     static let groupLine = Array("@group".utf8)
 
-    init(_ value: StoredValue?) throws(CommandFailure) {
+    /// - Parameter readsGroups: If false, the groups have only their pending entries.
+    init(_ value: StoredValue?, readsGroups: Bool = true) throws(CommandFailure) {
         guard let value else { return }
         guard value.contentType.unchunked == .stream else { throw .wrongType }
         if case .stream(let stream)? = value.parsed {
@@ -144,7 +149,13 @@ struct StreamValue: Equatable, Sendable {
         }
         while start < text.count, text[start] == UInt8(ascii: "@") {
             let end = CollectionTextCodec.end(ofFirst: 1, in: text, from: start)
-            parseMetadata(text[start..<end])
+            if readsGroups
+                || Self.groupLine[...] != CollectionTextCodec.name(on: start..<end, in: text)
+            {
+                parseMetadata(text[start..<end])
+            } else {
+                groups.append(ConsumerGroup(name: [], lastDeliveredID: .lowest))
+            }
             start = end
         }
         guard pendingChunks.count <= groups.count else { throw .corruptChunks }
@@ -252,8 +263,7 @@ struct StreamValue: Equatable, Sendable {
     var maxEncodedSize: Int {
         groups.reduce(lines.count + 192 + chunkIndex.chunks.count * 160) { sum, group in
             let pending = group.pending.lines.count + group.pending.chunkIndex.chunks.count * 160
-            let consumers = group.consumers.reduce(0) { $0 + 4 * $1.name.count + 160 }
-            return sum + 4 * group.name.count + 160 + consumers + pending
+            return sum + 4 * group.name.count + 160 + group.consumers.maxEncodedSize + pending
         }
     }
 }
@@ -316,13 +326,14 @@ extension StreamValue {
         return stream
     }
 
-    /// Checks that the chunks for all the IDs are loaded, so that missing ones are requested
-    /// together.
-    func prepare(_ ids: some Sequence<StreamID>) throws(CommandFailure) {
-        guard !chunkIndex.chunks.isEmpty else { return }
+    /// Divides ascending IDs by part, with the text of each. Missing chunks are requested together.
+    func loadedRuns(of ids: [StreamID]) throws(CommandFailure) -> [(run: ChunkRun, text: [UInt8])] {
         var loadedChunks = LoadedChunks(loadedChunks.known)
-        for part in Set(ids.map { part(of: $0) }).sorted() { _ = text(of: part, &loadedChunks) }
+        let runs: [(run: ChunkRun, text: [UInt8])] =
+            ChunkRun.runs(of: ids.indices) { part(of: ids[$0]) }
+            .map { ($0, text(of: $0.chunk, &loadedChunks)) }
         try loadedChunks.requireLoaded()
+        return runs
     }
 
     // MARK: Reading
@@ -347,16 +358,22 @@ extension StreamValue {
         CollectionTextCodec.firstLine(in: lines) { StreamID(startOf: $0) < id }
     }
 
-    /// Returns the byte range of the line with the ID, or nil if there is no such line.
-    static func line(of id: StreamID, in lines: [UInt8]) -> Range<Int>? {
-        let start = offset(notBelow: id, in: lines)
-        guard start < lines.count, StreamID(startOf: lines[start...]) == id else { return nil }
-        return start..<CollectionTextCodec.end(ofFirst: 1, in: lines, from: start)
+    /// Returns the byte range of the line of each of some ascending IDs. If there is no such line,
+    /// the range is empty, and lies where the line belongs.
+    static func lines(of ids: ArraySlice<StreamID>, in text: [UInt8]) -> [Range<Int>] {
+        var cursor: LineCursor = LineCursor(text, count: ids.count)
+        return ids.map { id in
+            let start: Int = cursor.advance { StreamID(startOf: $0) < id }
+            let exists: Bool = start < text.count && StreamID(startOf: text[start...]) == id
+            return exists ? CollectionTextCodec.line(at: start, in: text) : start..<start
+        }
     }
 
-    func entry(_ id: StreamID) throws(CommandFailure) -> Entry? {
-        let text = try text(of: part(of: id))
-        return Self.line(of: id, in: text).map { Entry(text[$0]) }
+    /// Returns the entry of each of some ascending IDs.
+    func entries(withIDs ids: [StreamID]) throws(CommandFailure) -> [Entry?] {
+        try loadedRuns(of: ids).flatMap { run, text in
+            Self.lines(of: ids[run.items], in: text).map { $0.isEmpty ? nil : Entry(text[$0]) }
+        }
     }
 
     /// The most bytes of entries that one command reads, so that its reply fits into a frame.
@@ -455,21 +472,29 @@ extension StreamValue {
         return surplus
     }
 
-    /// Deletes an entry. Returns false if it does not exist.
-    mutating func delete(_ id: StreamID) throws(CommandFailure) -> Bool {
-        let part = part(of: id)
-        var text = try text(of: part)
-        guard let line = Self.line(of: id, in: text) else { return false }
-        text.removeSubrange(line)
-        if part < lastPart {
-            chunkIndex.set(part, to: text)
-            if part == 0 { trimmedInFirstChunk = 0 }
-        } else {
-            lines = text
+    /// Deletes entries, and returns how many of them existed.
+    mutating func delete(_ ids: [StreamID]) throws(CommandFailure) -> Int {
+        let ids: [StreamID] = ids.sorted()
+        var count: Int = 0
+        for (run, old) in try loadedRuns(of: ids).reversed() {
+            var splices: [LineSplice] = []
+            for (id, line) in zip(ids[run.items], Self.lines(of: ids[run.items], in: old))
+            where !line.isEmpty && line != splices.last?.range {
+                splices.append(LineSplice(range: line))
+                maxDeletedID = max(maxDeletedID, id)
+            }
+            guard !splices.isEmpty else { continue }
+            count += splices.count
+            let text: [UInt8] = LineSplice.apply(splices, to: old)
+            if run.chunk < lastPart {
+                chunkIndex.set(run.chunk, to: text)
+                if run.chunk == 0 { trimmedInFirstChunk = 0 }
+            } else {
+                lines = text
+            }
         }
-        removedCount += 1
-        maxDeletedID = max(maxDeletedID, id)
-        return true
+        removedCount += Int64(count)
+        return count
     }
 
     /// Sets the number of entries ever added, as the ENTRIESADDED option of XSETID does.

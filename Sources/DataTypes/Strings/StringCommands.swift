@@ -15,8 +15,7 @@ extension AtomicCommand {
             access: [], route: .length
         ) {
             (value, _, _) throws(CommandFailure) in
-            guard value?.contentType.isCollection != true else { throw .wrongType }
-            return .count(value?.sizeBound ?? 0)
+            .count(try stringLength(value))
         },
         .readsPart("getrange", 4, "string", "Returns a substring of a string value.", range),
         .readsPart("substr", 4, "string", "An alias of GETRANGE.", range),
@@ -126,19 +125,41 @@ extension AtomicCommand {
             traits: .fast, addFloat),
         .writes(
             "append", 3, "string", "Appends to a string value and returns the new length.",
-            traits: .fast, access: .write, work: .rewrite
+            traits: [.fast, .editsInPlace], access: .write, work: .rewrite
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            var stored = try stringValue(value) ?? StoredValue([])
-            stored.bytes += try arguments[1]
-            stored.dropJSONType()
-            value = stored
-            return .count(stored.bytes.count)
+            (value, arguments, context) throws(CommandFailure) in
+            let suffix: ArraySlice<UInt8> = try arguments[1]
+            let length: Int = try stringLength(value) + suffix.count
+            if !suffix.isEmpty { try checkLength(length, context) }
+            editString(&value) { $0 += suffix }
+            return .count(length)
         },
         .writes(
             "setrange", 4, "string", "Overwrites part of a string value, starting at an offset.",
-            access: .write, work: .padToRange, setRange),
+            traits: .editsInPlace, access: .write, work: .padToRange, setRange),
     ]
+
+    /// Returns the length of a string, or 0 for a missing key. Throws WRONGTYPE for a collection.
+    static func stringLength(_ value: StoredValue?) throws(CommandFailure) -> Int {
+        try stringValue(value)?.sizeBound ?? 0
+    }
+
+    static func checkLength(_ length: Int, _ context: Context) throws(CommandFailure) {
+        guard length <= context.maxValueSize else {
+            throw .tooLarge("the value", length, limit: context.maxValueSize)
+        }
+    }
+
+    /// Changes the bytes of a string, or of a new one. They are copied only if they are shared, so
+    /// the edits of one script or round copy them once.
+    private static func editString(_ value: inout StoredValue?, _ edit: (inout [UInt8]) -> Void) {
+        var string: StoredValue = value.take() ?? StoredValue([])
+        var bytes: [UInt8] = exchange(&string.bytes, with: [])
+        edit(&bytes)
+        string.bytes = bytes
+        string.dropJSONType()
+        value = string
+    }
 
     /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection.
     static func stringValue(_ value: StoredValue?) throws(CommandFailure) -> StoredValue? {
@@ -279,8 +300,8 @@ extension AtomicCommand {
         let offset = try arguments.integer(1)
         let replacement = try arguments[2]
         guard offset >= 0 else { throw .error("ERR offset is out of range") }
-        var stored = try stringValue(value) ?? StoredValue([])
-        guard !replacement.isEmpty else { return .count(stored.bytes.count) }
+        let length: Int = try stringLength(value)
+        guard !replacement.isEmpty else { return .count(length) }
         // Check the sizes before allocating memory.
         guard offset <= Int64(context.maxValueSize - replacement.count) else {
             throw .error(
@@ -288,12 +309,11 @@ extension AtomicCommand {
                     + " is \(context.maxValueSize) bytes", .tooLarge)
         }
         let end = Int(offset) + replacement.count
-        var bytes = stored.bytes
-        bytes.pad(to: end)
-        bytes.replaceSubrange(Int(offset)..<end, with: replacement)
-        stored.bytes = bytes
-        stored.dropJSONType()
-        value = stored
-        return .count(bytes.count)
+        try checkLength(length, context)
+        editString(&value) { bytes in
+            bytes.pad(to: end)
+            bytes.replaceSubrange(Int(offset)..<end, with: replacement)
+        }
+        return .count(max(length, end))
     }
 }

@@ -273,7 +273,7 @@ struct TransactionWrites: Sendable {
         writtenSlots = Array(repeating: false, count: attempt.slots.count)
         records.reserveCapacity(changes.count)
         growth.reserveCapacity(min(changes.count, Partition.count))
-        for (key, value) in changes {
+        for (key, var value) in changes {
             guard let position = attempt.keys.position(of: key),
                 let ballot = attempt.slots[position].ballot
             else {
@@ -283,6 +283,7 @@ struct TransactionWrites: Sendable {
             let old = attempt.slots[position].value
             let skippedSize = attempt.slots[position].skippedSize
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
+            if split == nil { value?.cacheEncoding() }
             let record = Record(key, split?.value ?? value, ballot)
             records.append(record)
             writtenSlots[position] = true

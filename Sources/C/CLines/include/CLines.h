@@ -20,11 +20,14 @@ ptrdiff_t grepvine_find_line(
 ptrdiff_t grepvine_escape(const uint8_t *bytes, ptrdiff_t length, uint8_t *output);
 
 /// Writes the text to `output` with its escapes replaced, and returns the size of the result.
-/// `output` must have room for `length` bytes. A final backslash is dropped.
+/// The text is one column. `output` must have room for `length` bytes. A final backslash is dropped.
 ptrdiff_t grepvine_unescape(const uint8_t *text, ptrdiff_t length, uint8_t *output);
 
 /// Returns the number of tabs, line feeds and backslashes.
 ptrdiff_t grepvine_count_escapes(const uint8_t *bytes, ptrdiff_t length);
 
-/// Returns the length of the first column, which ends before a tab or a line feed.
-ptrdiff_t grepvine_column_length(const uint8_t *text, ptrdiff_t length);
+/// Returns the offset of the first tab or line feed from `start`, or `end` if there is none.
+ptrdiff_t grepvine_column_end(const uint8_t *text, ptrdiff_t start, ptrdiff_t end);
+
+/// Does the same, but also stops at a backslash.
+ptrdiff_t grepvine_plain_end(const uint8_t *text, ptrdiff_t start, ptrdiff_t end);

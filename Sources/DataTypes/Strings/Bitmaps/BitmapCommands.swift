@@ -5,17 +5,17 @@ extension AtomicCommand {
     static let bitmapCommands: [CommandDefinition] = [
         .writes(
             "setbit", 4, "bitmap",
-            "Sets or clears the bit at an offset and returns its previous value.", work: .padToBit
+            "Sets or clears the bit at an offset and returns its previous value.",
+            traits: .editsInPlace, work: .padToBit
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let offset = try bitOffset(arguments.copy(1), context)
             guard let bit = Int64(decimal: try arguments[2]), bit == 0 || bit == 1 else {
                 throw .error("ERR bit is not an integer or out of range")
             }
-            var bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
-            let old = bitmap.read(offset, width: 1)
-            bitmap.write(UInt64(bit), at: offset, width: 1)
-            value = StoredValue(bitmap.bytes, expiry: value?.expiry)
+            try checkLength(stringLength(value), context)
+            let old: UInt64 = value.readBits(at: offset, width: 1)
+            value.writeBits(UInt64(bit), at: offset, width: 1)
             return .integer(Int64(old))
         },
         .readsPart(
@@ -48,8 +48,8 @@ extension AtomicCommand {
         .writes(
             "bitfield", -2, "bitmap",
             "Reads, sets and increments integer fields of arbitrary width in a string.",
-            reach: .writesOnlyWith(options: ["set", "incrby"]), route: .bitField,
-            work: .padToFields, bitField),
+            traits: .editsInPlace, reach: .writesOnlyWith(options: ["set", "incrby"]),
+            route: .bitField, work: .padToFields, bitField),
         .readsPart(
             "bitfield_ro", -2, "bitmap", "Reads integer fields of arbitrary width from a string.",
             traits: .fast
@@ -77,10 +77,7 @@ extension AtomicCommand {
         guard let offset = Int64(decimal: argument), offset >= 0, offset <= 1 << 40 else {
             throw .error("ERR bit offset is not an integer or out of range")
         }
-        let size = (Int(offset) + width + 7) / 8
-        guard size <= context.maxValueSize else {
-            throw .tooLarge("the value", size, limit: context.maxValueSize)
-        }
+        try checkLength((Int(offset) + width + 7) / 8, context)
         return Int(offset)
     }
 
@@ -102,13 +99,48 @@ extension AtomicCommand {
 
     private enum Overflow { case wrap, saturate, fail }
 
+    /// One GET, SET or INCRBY of BITFIELD.
+    private struct FieldOperation {
+        let type: BitFieldType
+        let offset: Int
+        let isSet: Bool
+        /// The new value or the increment; nil for GET.
+        let operand: Int64?
+        let overflow: Overflow
+    }
+
     /// Implements `BITFIELD key [GET TYPE OFFSET | SET TYPE OFFSET VALUE | INCRBY TYPE OFFSET
     /// INCREMENT | OVERFLOW …]…`.
     private static let bitField: Handler = { (value, arguments, context) throws(CommandFailure) in
-        var bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
-        var overflow = Overflow.wrap
+        let length: Int = try stringLength(value)
+        let operations: [FieldOperation] = try fieldOperations(arguments, context)
+        if operations.contains(where: { $0.operand != nil }) { try checkLength(length, context) }
         var replies: [CommandReply] = []
-        var hasWritten = false
+        for operation in operations {
+            let type: BitFieldType = operation.type
+            let old = type.number(value.readBits(at: operation.offset, width: type.width))
+            guard let operand = operation.operand else {
+                replies.append(.integer(old))
+                continue
+            }
+            let (new, didOverflow) = type.add(
+                operation.isSet ? 0 : old, plus: operand,
+                saturating: operation.overflow == .saturate)
+            guard !didOverflow || operation.overflow != .fail else {
+                replies.append(.null)
+                continue
+            }
+            value.writeBits(UInt64(bitPattern: new), at: operation.offset, width: type.width)
+            replies.append(.integer(operation.isSet ? old : new))
+        }
+        return .array(replies)
+    }
+
+    private static func fieldOperations(_ arguments: CommandArguments, _ context: Context)
+        throws(CommandFailure) -> [FieldOperation]
+    {
+        var operations: [FieldOperation] = []
+        var overflow = Overflow.wrap
         var reader = OptionReader(arguments, from: 1)
         while let option = try reader.next() {
             if option == "OVERFLOW" {
@@ -122,25 +154,13 @@ extension AtomicCommand {
             }
             guard ["GET", "SET", "INCRBY"].contains(option) else { throw .syntax }
             let type = try BitFieldType(try reader.bytes())
-            let offset = try bitFieldOffset(reader.bytes(), type, context)
-            let old = type.number(bitmap.read(offset, width: type.width))
-            guard option != "GET" else {
-                replies.append(.integer(old))
-                continue
-            }
-            let (new, didOverflow) = type.add(
-                option == "SET" ? 0 : old, plus: try reader.integer(),
-                saturating: overflow == .saturate)
-            guard !didOverflow || overflow != .fail else {
-                replies.append(.null)
-                continue
-            }
-            bitmap.write(UInt64(bitPattern: new), at: offset, width: type.width)
-            hasWritten = true
-            replies.append(.integer(option == "SET" ? old : new))
+            operations.append(
+                FieldOperation(
+                    type: type, offset: try bitFieldOffset(reader.bytes(), type, context),
+                    isSet: option == "SET", operand: option == "GET" ? nil : try reader.integer(),
+                    overflow: overflow))
         }
-        if hasWritten { value = StoredValue(bitmap.bytes, expiry: value?.expiry) }
-        return .array(replies)
+        return operations
     }
 
     /// Parses a BITFIELD offset. With a `#` prefix it is a multiple of the type's width: `#3` is
@@ -204,24 +224,24 @@ extension [UInt8] {
     }
 }
 
-/// A byte string addressed by bit offset, most significant bit first.
-struct Bitmap {
-    private(set) var bytes: [UInt8]
-
-    init(_ bytes: [UInt8]) { self.bytes = bytes }
-
-    func read(_ offset: Int, width: Int) -> UInt64 {
-        bytes.withRawSpan { $0.readBits(at: offset, width: width) }
+/// Access to the string of a key by bit offset, most significant bit first.
+extension StoredValue? {
+    fileprivate func readBits(at offset: Int, width: Int) -> UInt64 {
+        (self?.bytes ?? []).withRawSpan { $0.readBits(at: offset, width: width) }
     }
 
     /// Writes the lowest `width` bits of `number`, growing the string with zero bytes if needed.
-    mutating func write(_ number: UInt64, at offset: Int, width: Int) {
+    /// The bytes are copied only if they are shared.
+    fileprivate mutating func writeBits(_ number: UInt64, at offset: Int, width: Int) {
+        var bytes: [UInt8] = self?.bytes ?? []
+        self = StoredValue([], expiry: self?.expiry)
         bytes.pad(to: (offset + width + 7) / 8)
         for bit in offset..<offset + width {
             let mask = UInt8(1) << UInt8(7 - bit % 8)
             let isSet = number >> UInt64(offset + width - 1 - bit) & 1 == 1
             if isSet { bytes[bit / 8] |= mask } else { bytes[bit / 8] &= ~mask }
         }
+        self?.bytes = bytes
     }
 }
 

@@ -140,8 +140,10 @@ enum DataCommands {
         let length = node.replica.valueLength(of: key, Partition(of: key))
         let size = max(length, node.expectedBytes(arguments[1]))
         guard repeats * (size + 64) > ConnectionBudget.allowance else { return false }
-        return isRandom
-            || repeats - Set(arguments.dropFirst(2).map { Array($0) }).count > maxRepeats
+        guard !isRandom else { return true }
+        // Names with equal hashes count as repeated, which errs on the safe side.
+        let hashes: [UInt64] = arguments.dropFirst(2).map { FastHash.hash($0.bytes, secret: 0) }
+        return repeats - Set(hashes).count > maxRepeats
     }
 
     /// Runs a write of one key as an atomic command.
