@@ -110,6 +110,22 @@ import GrepvineDistCore
             }
     }
 
+    /// Whether an object or array begins at the cursor.
+    @inline(__always)
+    var isAtContainer: Bool {
+        byte(at: index) == UInt8(ascii: "{") || byte(at: index) == UInt8(ascii: "[")
+    }
+
+    /// The address of the byte at the cursor, which identifies a value among all texts.
+    @inline(__always)
+    var address: Int { unsafe Int(bitPattern: base) &+ index }
+
+    /// Moves past a value whose size is known from an earlier pass.
+    mutating func advance(by size: Int) {
+        precondition(size <= count - index, "the value ends outside the text")
+        index += size
+    }
+
     /// Returns the value that began at `start` and that the cursor has just moved past.
     @inline(__always)
     func node(from start: Int) -> JSONNode {

@@ -56,11 +56,20 @@
 
     /// Calls `body` with each element of an array, or with each member of an object and its name.
     package func forEachChild(_ body: (_ name: JSONNode?, _ value: JSONNode) -> Void) {
+        forEachChild(body) { $0.skipValue(maxDepth: Self.maxDepth) }
+    }
+
+    /// - Parameter skip: Moves past the value at the cursor, and returns whether there is one.
+    @inline(__always)
+    func forEachChild(
+        _ body: (_ name: JSONNode?, _ value: JSONNode) -> Void,
+        skip: (inout JSONCursor) -> Bool
+    ) {
         var cursor = unsafe JSONCursor(bytes, allowsNonFinite: true)
         guard cursor.skip("[") || cursor.skip("{") else { return }
         repeat {
-            guard let item = cursor.readNode(stringDepth) else { return }
-            if cursor.skip(":"), let value = cursor.readNode(stringDepth) {
+            guard let item = cursor.readNode(stringDepth, skip) else { return }
+            if cursor.skip(":"), let value = cursor.readNode(stringDepth, skip) {
                 body(item, value)
             } else {
                 body(nil, item)
@@ -124,9 +133,16 @@ extension JSONNode {
 
 extension JSONCursor {
     fileprivate mutating func readNode(_ stringDepth: UInt8 = 0) -> JSONNode? {
+        readNode(stringDepth) { $0.skipValue(maxDepth: JSONNode.maxDepth) }
+    }
+
+    @inline(__always)
+    fileprivate mutating func readNode(_ stringDepth: UInt8, _ skip: (inout JSONCursor) -> Bool)
+        -> JSONNode?
+    {
         _ = peek()
         let start = index
-        guard skipValue(maxDepth: JSONNode.maxDepth) else { return nil }
+        guard skip(&self) else { return nil }
         var node = node(from: start)
         node.stringDepth = stringDepth
         return node

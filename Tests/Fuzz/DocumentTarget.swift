@@ -36,7 +36,7 @@ enum DocumentTarget: FuzzTarget {
             edits.append(.remove)
         }
         for edit in edits {
-            let byOffset = Dictionary(ranges.map { ($0.lowerBound, edit) }) { first, _ in first }
+            let byOffset = ranges.map { ($0.lowerBound, edit) }
             let result = try? JSONEditor.apply(byOffset, to: input[0], maxSize: 1 << 16)
             if let result { SerializerTarget.requireJSON(result.text) }
         }

@@ -45,6 +45,36 @@ struct JSONQueryTests {
         #expect(ranges?.flatMap { text[$0] } == Array("123456".utf8))
     }
 
+    @Test(
+        "a filter evaluates what does not depend on its child only once",
+        arguments: [
+            "@.n == length($.items)", "@.n == length($.text)", "@.n == 4000 && @.s != $.text",
+            "search($.text, 'y') && @.n == 4000", "$.items == $.copy && @.n == 4000",
+        ])
+    func absoluteOperands(_ filter: String) throws {
+        let items = "[" + (1...4000).map { #"{"n":\#($0),"s":"x"}"# }.joined(separator: ",") + "]"
+        let long = String(repeating: "x", count: filter.contains("length") ? 3999 : 199_999) + "y"
+        let text = Array(#"{"items":\#(items),"copy":\#(items),"text":"\#(long)"}"#.utf8)
+        let query = try JSONQuery("$.items[?\(filter)].n")
+        // One of eight shares of the limit is enough for one pass, but not for one for each item.
+        let ranges = text.withUnsafeBytes { query.ranges(in: $0, sharingWorkAmong: 8) }
+        #expect(ranges?.flatMap { text[$0] } == Array("4000".utf8))
+    }
+
+    @Test(
+        "a path reads a document once at any depth",
+        arguments: ["$..total", "$" + String(repeating: ".a", count: 50) + "..total"])
+    func depth(_ path: String) throws {
+        let inner = #"{"text":"\#(String(repeating: "x", count: 100_000))", "total": 7}"#
+        let text = Array(
+            (String(repeating: #"{"a": "#, count: 100) + inner + String(repeating: "}", count: 100))
+                .utf8)
+        let query = try JSONQuery(path)
+        // This share of the limit allows for reading the document ten times.
+        let ranges = text.withUnsafeBytes { query.ranges(in: $0, sharingWorkAmong: 100) }
+        #expect(ranges?.flatMap { text[$0] } == Array("7".utf8))
+    }
+
     @Test("a small document allows little work")
     func smallDocument() throws {
         let step = "[*,*,*,*,*,*,*,*]"

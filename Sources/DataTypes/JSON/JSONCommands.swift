@@ -236,7 +236,6 @@ enum JSONCommands {
     private static func apply(
         _ edits: [(Int, JSONEditor.Edit)], to document: [UInt8], _ context: Context
     ) throws(CommandFailure) -> (text: [UInt8], count: Int) {
-        let edits = Dictionary(edits) { first, _ in first }
         do { return try JSONEditor.apply(edits, to: document, maxSize: context.maxValueSize) } catch
         { throw CommandFailure(stored: error) }
     }

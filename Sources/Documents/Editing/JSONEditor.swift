@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import GrepvineJSON
 
 /// A pass over a JSON text that changes some of its values and copies all other bytes
@@ -12,7 +13,7 @@ package struct JSONEditor {
         case replace([UInt8])
         /// Appends a member to an object that has none of this name.
         case insert(name: [UInt8], value: [UInt8])
-        case merge(MergePatch)
+        indirect case merge(MergePatch)
         /// Removes a member or an element. The root cannot be removed.
         case remove
     }
@@ -29,16 +30,19 @@ package struct JSONEditor {
     private var copied = 0
     private var editCount = 0
     private var mergedCount = 0
-    /// The offset of the last removed member of each name, by the offset of their object.
-    private var removedNames: [Int: [[UInt8]: Int]] = [:]
+    /// The offset of the last removed member of each name, by the offset of their object. Those
+    /// that follow no member that stays are left out.
+    private var removedNames: [Int: [GrepvineKey: Int]] = [:]
+    private var isSecondPass: Bool = false
 
     /// Returns the edited text and the number of edits made. An edit within another is left out,
     /// unless it lies in a member that a merge does not change.
     ///
     /// - Parameters:
-    ///   - edits: The edits by the offset at which their value starts.
+    ///   - edits: The edits with the offset at which their value starts. Only the first edit of
+    ///     a value is made.
     ///   - maxSize: The limit on the result, in bytes.
-    package static func apply(_ edits: [Int: Edit], to text: [UInt8], maxSize: Int)
+    package static func apply(_ edits: [(key: Int, value: Edit)], to text: [UInt8], maxSize: Int)
         throws(SchemaViolation) -> (text: [UInt8], count: Int)
     {
         var editor = Self(
@@ -49,6 +53,7 @@ package struct JSONEditor {
         guard !editor.removedNames.isEmpty else { return (editor.output, editor.editCount) }
         // A removed member must not uncover an earlier one of the same name.
         second.removedNames = editor.removedNames
+        second.isSecondPass = true
         try second.editRoot()
         return (second.output, editor.editCount)
     }
@@ -66,15 +71,17 @@ package struct JSONEditor {
         guard let (offset, edit) = edits.first else { return skipValue(keeping: true) }
         guard offset == start else {
             let removesMembers = if case .remove = edit { reader.isAtObject } else { false }
+            var hasKeptMember: Bool = false
             try editItems { (editor) throws(SchemaViolation) in
-                try removesMembers ? editor.editMember(of: start) : editor.editValue()
+                guard removesMembers else { return try editor.editValue() }
+                return try editor.editMember(of: start, hasKeptMember: &hasKeptMember)
             }
             return true
         }
         editCount += 1
         switch edit {
         case .remove: return skipValue(keeping: false)
-        case .merge(let patch): try merge(patch)
+        case .merge(let patch): try merge(patch.root, of: patch)
         case .replace(let value):
             try cut(reader.skipValue())
             try write(value)
@@ -90,14 +97,19 @@ package struct JSONEditor {
         return true
     }
 
-    private mutating func editMember(of object: Int) throws(SchemaViolation) -> Bool {
-        let name = reader.string
+    private mutating func editMember(of object: Int, hasKeptMember: inout Bool)
+        throws(SchemaViolation) -> Bool
+    {
+        let name: JSONReader = reader
         let offset = reader.offset
-        if let last = removedNames[object]?[name], offset < last {
+        if isSecondPass, let last = removedNames[object]?[GrepvineKey(name.string)], offset < last {
             return skipValue(keeping: false)
         }
         let stays = try editValue()
-        if !stays { removedNames[object, default: [:]][name] = offset }
+        if !stays, hasKeptMember, !isSecondPass {
+            removedNames[object, default: [:]][GrepvineKey(name.string)] = offset
+        }
+        hasKeptMember = hasKeptMember || stays
         return stays
     }
 
@@ -137,47 +149,56 @@ package struct JSONEditor {
     }
 
     /// Applies a patch to the next value (RFC 7396 §2).
-    private mutating func merge(_ patch: MergePatch) throws(SchemaViolation) {
-        guard patch.replacement == nil, reader.isAtObject else {
+    private mutating func merge(_ part: MergePatch.Part, of patch: MergePatch)
+        throws(SchemaViolation)
+    {
+        guard case .object(let number) = part, reader.isAtObject else {
             try cut(reader.skipValue())
-            return try write(patch)
+            return try write(part, of: patch)
         }
-        var found: Set<Int> = []
+        let object: MergePatch.Object = patch.objects[number]
+        var isFound: [Bool] = Array(repeating: false, count: object.members.count)
         let (end, isEmpty) = try editItems { (editor) throws(SchemaViolation) in
-            guard let position = patch.positions[editor.reader.string] else {
+            guard let position = patch.position(of: editor.reader.string, in: object) else {
                 return try editor.editValue()
             }
-            found.insert(position)
-            let member = patch.members[position].patch
-            guard !member.isNull else { return editor.skipValue(keeping: false) }
-            try editor.merge(member)
+            isFound[position] = true
+            let member: MergePatch.Part = object.members[position].part
+            guard !patch.isNull(member) else { return editor.skipValue(keeping: false) }
+            try editor.merge(member, of: patch)
             return true
         }
         try cut(end..<end)
-        try writeMembers(of: patch, except: found, isFirst: isEmpty)
+        try writeMembers(of: object, in: patch, isFirst: isEmpty) { !isFound[$0] }
     }
 
     /// Writes the result of a patch whose target is not an object.
-    private mutating func write(_ patch: MergePatch) throws(SchemaViolation) {
-        if let value = patch.replacement { return try write(value) }
-        try write("{".utf8)
-        try writeMembers(of: patch, except: [], isFirst: true)
-        try write("}".utf8)
-    }
-
-    private mutating func writeMembers(of patch: MergePatch, except found: Set<Int>, isFirst: Bool)
+    private mutating func write(_ part: MergePatch.Part, of patch: MergePatch)
         throws(SchemaViolation)
     {
-        mergedCount += patch.members.count
+        switch part {
+        case .replacement(let range): try write(patch.text[range])
+        case .object(let number):
+            try write("{".utf8)
+            try writeMembers(of: patch.objects[number], in: patch, isFirst: true) { _ in true }
+            try write("}".utf8)
+        }
+    }
+
+    private mutating func writeMembers(
+        of object: MergePatch.Object, in patch: MergePatch, isFirst: Bool,
+        where isNew: (Int) -> Bool
+    ) throws(SchemaViolation) {
+        mergedCount += object.members.count
         guard mergedCount <= Self.maxValues else { throw MergePatch.tooLarge }
         var isFirst = isFirst
-        for (position, member) in patch.members.enumerated()
-        where !member.patch.isNull && !found.contains(position) {
+        for (position, member) in object.members.enumerated()
+        where isNew(position) && !patch.isNull(member.part) {
             if !isFirst { try write(",".utf8) }
             isFirst = false
-            try write(member.name)
+            try write(patch.text[member.quotedName])
             try write(":".utf8)
-            try write(member.patch)
+            try write(member.part, of: patch)
         }
     }
 

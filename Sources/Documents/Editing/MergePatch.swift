@@ -1,40 +1,83 @@
-/// A JSON merge patch (RFC 7396). Names and values keep their spelling.
+/// A JSON merge patch (RFC 7396). Names and values keep their spelling. They are ranges of the
+/// patch's text, so that a member takes no allocation.
 package struct MergePatch {
-    /// The value that replaces the target; nil if the patch is an object.
-    private(set) var replacement: ArraySlice<UInt8>?
-    /// The members of an object, with their names in quotes. The last of equal names counts.
-    private(set) var members: [(name: ArraySlice<UInt8>, patch: MergePatch)] = []
-    /// The positions in `members` by unescaped name.
-    private(set) var positions: [[UInt8]: Int] = [:]
-
-    var isNull: Bool { replacement?.first == UInt8(ascii: "n") }
-
-    package init(_ text: [UInt8]) throws(SchemaViolation) {
-        var reader = try JSONReader(document: text, maxDepth: DocumentSchema.maxDocumentDepth)
-        var count = 0
-        try self.init(from: &reader, count: &count)
+    /// The patch for one value.
+    enum Part {
+        /// The text that replaces the target.
+        case replacement(Range<Int>)
+        /// The position in `objects`.
+        case object(Int)
     }
 
-    private init(from reader: inout JSONReader, count: inout Int) throws(SchemaViolation) {
-        guard reader.isAtObject else {
-            let range = reader.skipValue()
-            replacement = reader.bytes[range]
-            return
+    struct Member {
+        /// The name with its quotes in `text`.
+        let quotedName: Range<Int>
+        /// The unescaped name in `names`.
+        fileprivate let name: Range<Int>
+        fileprivate(set) var part: Part
+    }
+
+    struct Object {
+        /// The last of equal names counts.
+        fileprivate(set) var members: [Member] = []
+        /// The positions in `members` by a hash of the name, or by the next number that is free.
+        fileprivate var positions: [Int: Int] = [:]
+    }
+
+    let text: [UInt8]
+    private(set) var objects: [Object] = []
+    private(set) var root: Part = .object(0)
+    private var names: [UInt8] = []
+    private var memberCount: Int = 0
+
+    package init(_ text: [UInt8]) throws(SchemaViolation) {
+        self.text = text
+        var reader = try JSONReader(document: text, maxDepth: DocumentSchema.maxDocumentDepth)
+        root = try readPart(from: &reader)
+    }
+
+    func isNull(_ part: Part) -> Bool {
+        guard case .replacement(let range) = part else { return false }
+        return text[range.lowerBound] == UInt8(ascii: "n")
+    }
+
+    /// Returns the position of the member with an unescaped name.
+    func position(of name: [UInt8], in object: Object) -> Int? { find(name, in: object).position }
+
+    private func find(_ name: [UInt8], in object: Object) -> (hash: Int, position: Int?) {
+        var hasher: Hasher = Hasher()
+        // The pointer does not escape.
+        unsafe name.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+        var hash: Int = hasher.finalize()
+        while let position = object.positions[hash] {
+            if names[object.members[position].name] == name[...] { return (hash, position) }
+            hash &+= 1
         }
+        return (hash, nil)
+    }
+
+    private mutating func readPart(from reader: inout JSONReader) throws(SchemaViolation) -> Part {
+        guard reader.isAtObject else { return .replacement(reader.skipValue()) }
         _ = reader.nextValue()
+        var object: Object = Object()
         while reader.nextMember() {
-            count += 1
-            guard count <= JSONEditor.maxValues else { throw Self.tooLarge }
-            let name = reader.string
-            let quoted = reader.token
-            let patch = try MergePatch(from: &reader, count: &count)
-            if let position = positions[name] {
-                members[position].patch = patch
+            memberCount += 1
+            guard memberCount <= JSONEditor.maxValues else { throw Self.tooLarge }
+            let name: [UInt8] = reader.string
+            let quoted: Range<Int> = reader.range
+            let part: Part = try readPart(from: &reader)
+            let (hash, position) = find(name, in: object)
+            if let position {
+                object.members[position].part = part
             } else {
-                positions[name] = members.count
-                members.append((quoted, patch))
+                object.positions[hash] = object.members.count
+                let range: Range<Int> = names.count..<names.count + name.count
+                object.members.append(Member(quotedName: quoted, name: range, part: part))
+                names += name
             }
         }
+        objects.append(object)
+        return .object(objects.count - 1)
     }
 
     static let tooLarge = SchemaViolation(

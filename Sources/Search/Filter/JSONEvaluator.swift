@@ -33,6 +33,8 @@ final class JSONEvaluator {
     private static let workPerStep = 32
     private static let maxNodes = 1 << 20
     private static let maxComputedRegexes = 64
+    /// The size in bytes above which decoding a scalar costs more than looking it up.
+    private static let maxSmallScalarSize: Int = 64
 
     let root: JSONNode
     private let isFields: Bool
@@ -44,6 +46,12 @@ final class JSONEvaluator {
     private var heldNodes = 0
     /// The nodes of each query that begins with `$`, which a filter would select for every child.
     private var absoluteResults: [Int: Selection] = [:]
+    /// The operands and tests of filters that do not depend on `@`, by the position of their first
+    /// query, and the large scalars among those operands.
+    private var absoluteValues: [Int: Value] = [:]
+    private var absoluteTests: [Int: Bool?] = [:]
+    private var absoluteScalars: [JSONNode: JSONScalar?] = [:]
+    private var outline: JSONOutline = JSONOutline()
     /// The patterns that were taken from the document; nil for an invalid one.
     private var regexes: [IRegexp.Source: IRegexp?] = [:]
 
@@ -67,6 +75,8 @@ final class JSONEvaluator {
     /// Forgets the results of earlier queries, before one that was parsed from another text.
     func reset() {
         absoluteResults = [:]
+        absoluteValues = [:]
+        absoluteTests = [:]
         heldNodes = 0
     }
 
@@ -179,11 +189,11 @@ final class JSONEvaluator {
         _ selector: JSONQuery.Selector, in container: JSONNode, _ isPartial: inout Bool
     ) throws(Untestable) -> [JSONNode] {
         switch selector {
-        case .name(let name):
-            try charge(container.size)
+        case .name(let name) where !container.isArray:
             // As in jq, a duplicate name replaces the earlier member.
             var last: JSONNode?
-            container.forEachChild { if $0?.spells(name) == true { last = $1 } }
+            try charge(
+                outline.forEachChild(of: container) { if $0?.spells(name) == true { last = $1 } })
             return last.map { [$0] } ?? []
         case .wildcard: return try withChildren(of: container) { $0 }
         case .index(let index) where container.isArray:
@@ -195,7 +205,9 @@ final class JSONEvaluator {
             return try withChildren(of: container) { elements in
                 slice.indexes(count: elements.count).map { elements[$0] }
             }
-        case .index, .slice: return []
+        case .name, .index, .slice:
+            try charge()
+            return []
         case .filter(let expression):
             return try withChildren(of: container) { children throws(Untestable) in
                 var passing: [JSONNode] = []
@@ -213,9 +225,10 @@ final class JSONEvaluator {
     private func withChildren<Result>(
         of node: JSONNode, _ body: ([JSONNode]) throws(Untestable) -> Result
     ) throws(Untestable) -> Result {
-        try charge(node.size)
         var children: [JSONNode] = []
-        node.forEachChild { if heldNodes + children.count <= Self.maxNodes { children.append($1) } }
+        let room: Int = Self.maxNodes - heldNodes
+        try charge(
+            outline.forEachChild(of: node) { if children.count <= room { children.append($1) } })
         try hold(children.count)
         defer { heldNodes -= children.count }
         return try body(children)
@@ -224,6 +237,18 @@ final class JSONEvaluator {
     private func holds(_ expression: JSONExpression, at node: JSONNode) throws(Untestable) -> Bool?
     {
         try charge()
+        guard node != root, let position = expression.absolutePosition else {
+            return try evaluate(expression, at: node)
+        }
+        if let known = absoluteTests[position] { return known }
+        let result: Bool? = try evaluate(expression, at: node)
+        absoluteTests[position] = .some(result)
+        return result
+    }
+
+    private func evaluate(_ expression: JSONExpression, at node: JSONNode) throws(Untestable)
+        -> Bool?
+    {
         switch expression {
         case .not(let inner): return try holds(inner, at: node).map(!)
         case .and(let left, let right): return try either(left, right, is: false, at: node)
@@ -302,6 +327,21 @@ final class JSONEvaluator {
     private func value(of operand: JSONExpression.Operand, at current: JSONNode) throws(Untestable)
         -> Value
     {
+        guard current != root, let query = operand.query, !query.isRelative else {
+            return try evaluate(operand, at: current)
+        }
+        if let known = absoluteValues[query.position] { return known }
+        let value: Value = try evaluate(operand, at: current)
+        absoluteValues[query.position] = value
+        if case .node(let node) = value, node.size > Self.maxSmallScalarSize {
+            absoluteScalars[node] = .some(try scalar(of: value))
+        }
+        return value
+    }
+
+    private func evaluate(_ operand: JSONExpression.Operand, at current: JSONNode)
+        throws(Untestable) -> Value
+    {
         switch operand {
         case .literal(let scalar): return .scalar(scalar)
         case .query(let query), .value(let query):
@@ -312,7 +352,7 @@ final class JSONEvaluator {
             let selection = try select(query, at: current)
             return selection.isPartial ? .unknown : Value(selection.nodes.count)
         case .length(let argument):
-            var value = try value(of: argument, at: current)
+            var value = try evaluate(argument, at: current)
             if case .node(let node) = value, embedded.isReference(node),
                 case .reference(let target) = embedded.content(of: node)
             {
@@ -342,6 +382,9 @@ final class JSONEvaluator {
             if case .text(let text) = scalar { try charge(text.count) }
             return scalar
         case .node(let node) where !node.isContainer && !embedded.isReference(node):
+            if node.size > Self.maxSmallScalarSize, let known = absoluteScalars[node] {
+                return known
+            }
             try charge(4 * node.size)
             return node.scalar
         case .node, .nothing, .unknown: return nil
@@ -409,7 +452,7 @@ final class JSONEvaluator {
             // Sorting takes several steps for each member.
             try charge(16 * Self.workPerStep * entries.count)
             var members: [[UInt8]: JSONNode] = [:]
-            node.forEachChild { if let name = $0 { members[name.text] = $1 } }
+            _ = outline.forEachChild(of: node) { if let name = $0 { members[name.text] = $1 } }
             entries = members.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         }
         try hold(entries.count)

@@ -21,8 +21,22 @@ indirect enum JSONExpression: Sendable {
         case .and(let left, let right), .or(let left, let right): left.queries + right.queries
         case .exists(let query): [query]
         case .comparison(let left, _, let right), .computedRegex(let left, let right, _):
-            left.queries + right.queries
-        case .regex(let subject, _): subject.queries
+            [left.query, right.query].compactMap { $0 }
+        case .regex(let subject, _): subject.query.map { [$0] } ?? []
+        }
+    }
+
+    /// For a comparison or a match that does not depend on `@`, the position of its first query.
+    var absolutePosition: Int? {
+        switch self {
+        case .comparison(let left, _, let right), .computedRegex(let left, let right, _):
+            guard left.query?.isRelative != true, right.query?.isRelative != true else {
+                return nil
+            }
+            return (left.query ?? right.query)?.position
+        case .regex(let subject, _):
+            return subject.query.flatMap { $0.isRelative ? nil : $0.position }
+        case .not, .and, .or, .exists: return nil
         }
     }
 
@@ -38,11 +52,12 @@ indirect enum JSONExpression: Sendable {
             if case .query(let query) = self { query.isSingular } else { true }
         }
 
-        fileprivate var queries: [JSONQuery] {
+        /// The path on which the value depends; nil if it is a constant.
+        var query: JSONQuery? {
             switch self {
-            case .literal: []
-            case .length(let inner): inner.queries
-            case .query(let query), .count(let query), .value(let query): [query]
+            case .literal: nil
+            case .length(let inner): inner.query
+            case .query(let query), .count(let query), .value(let query): query
             }
         }
     }
