@@ -57,6 +57,45 @@ struct TimeSliceTests {
         #expect(blocked.proceed().hasPrefix("*2\r\n"))
     }
 
+    @Test("a listing waits for a slice between its pages")
+    func postponedPage() {
+        let client = TestRedisClient(test)
+        #expect(client.run("SET k v") == "+OK\r\n")
+        let request = RequestID(session: 1, number: 9)
+        func pages() -> Int {
+            test.node.effects.count { if case .keys(_, request) = $0 { true } else { false } }
+        }
+        test.node.context.slice.finish()
+        test.node.scanKeys(
+            from: 0, limit: 10, kind: nil, prefixes: nil, coversMoved: false, at: nil, request)
+        #expect(pages() == 0)
+        test.node.context.slice.begin()
+        test.node.handle(.wake, at: test.now)
+        #expect(pages() == 1)
+    }
+
+    @Test("the clients of many keys are woken over several turns, and all get their element")
+    func manyWakeUps() {
+        let clients = (0..<300).map { TestRedisClient(test, id: 100 + $0) }
+        for (number, client) in clients.enumerated() {
+            #expect(client.call("BLPOP", "l\(number)", "0").isEmpty)
+        }
+        for number in clients.indices {
+            let push = Request.atomic(GrepvineKey("l\(number)"), AtomicCommand("rpush", "a"))
+            let id = RequestID(session: 1, number: UInt64(number))
+            test.node.handle(.request(push, id, deadline: nil), at: test.now)
+        }
+        test.node.handle(.wake, at: test.now)
+        #expect((1..<300).contains(test.metrics.blockedClientWakeUps))
+        #expect(test.node.nextWake <= test.now.instant)
+        test.advance(.milliseconds(5))
+        var served: Set<UInt64> = []
+        for case .reply(.atomic(.array, _), let id) in test.node.effects {
+            served.insert(id.session)
+        }
+        #expect(served.count == 300)
+    }
+
     @Test("a burst of messages to many subscribers is delivered in order over several turns")
     func fanOut() {
         func publish(on node: Node) {

@@ -304,6 +304,8 @@ package final class Node {
             greps.resumeSearch(id, without: missing, context, replica)
         case .barrierPassed(.keyspace(let id), let missing):
             keyspaceQueries.resumeAnswer(id, without: missing, context, replica)
+        case .pageListed where context.slice.isOver: context.postpone(event)
+        case .pageListed(let page, let request): context.perform(.keys(page, request))
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
         case .read(let requests):
             for request in requests {

@@ -502,7 +502,8 @@ extension KeyspaceQueryCoordinator {
         let next =
             page.resume.map { ScanCursor($0, of: $1, since: context.bootEpoch(of: $1) ?? 0) }
             ?? cursor(from: Int(page.last.number) + 1, page.request, context, replica)
-        context.perform(.keys(KeyspaceQueryResult(keys: keys, cursor: next?.number ?? 0), request))
+        context.emit(
+            .pageListed(KeyspaceQueryResult(keys: keys, cursor: next?.number ?? 0), request))
     }
 
     package func randomNumber(_ context: NodeContext) -> UInt64 {

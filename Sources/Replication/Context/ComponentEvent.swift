@@ -45,6 +45,9 @@ package enum ComponentEvent {
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(SearchID)
     case grepMemoryGranted(GrepStreamID)
+    /// A page of keys is complete. Its listing may ask for the next one at once, so the reply waits
+    /// for a `TimeSlice`.
+    indirect case pageListed(KeyspaceQueryResult, RequestID)
     /// A query needs this replica to reflect a read quorum.
     indirect case barrierRequested(BarrierRequest)
     /// This replica reflects a read quorum of the query's partitions, except the given ones.

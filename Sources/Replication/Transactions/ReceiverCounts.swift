@@ -35,13 +35,14 @@ struct ReceiverCounts {
 
     /// Adds the result of one query. Returns true once the round is complete.
     mutating func add(_ counts: [[UInt8]: Int], for query: SubscribersQuery) -> Bool {
+        var globs: GlobIndex = GlobIndex()
+        if query == .patterns { for pattern in counts.keys { globs.insert(pattern) } }
         // No pattern matches a shard channel.
         for channel in polled where query != .patterns || !channel.starts(with: ShardChannel.prefix)
         {
-            byChannel[channel, default: 0] +=
-                query == .patterns
-                ? counts.filter { RedisGlob.matches($0.key[...], channel[...]) }.values.reduce(0, +)
-                : counts[channel] ?? 0
+            for name in query == .patterns ? globs.patterns(matching: channel) : [channel] {
+                byChannel[channel, default: 0] += counts[name] ?? 0
+            }
         }
         outstandingPolls -= 1
         return outstandingPolls == 0

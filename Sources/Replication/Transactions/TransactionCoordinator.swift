@@ -66,6 +66,9 @@ package struct TransactionCoordinator: ~Copyable {
             guard weight <= TransactionGroup.maxWeight else { break }
             members.append(member)
         }
+        if let refusal = Self.refusal(ofKeys: members[0].keys.count, context) {
+            return context.reply(.failure(refusal), to: request)
+        }
         for member in members { for key in member.keys { context.hotKeys.record(key) } }
         let run = spare.popLast() ?? RunningTransaction()
         run.assign(members, request, until: context.operationDeadline)
@@ -148,17 +151,21 @@ package struct TransactionCoordinator: ~Copyable {
         more keys: [GrepvineKey], for run: RunningTransaction, outstanding: Int = 0,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let count = run.attempt.inputCount + keys.count
-        guard count <= context.limits.maxTransactionKeys else {
-            let text =
-                "transaction accesses \(count) keys, the limit is"
-                + " \(context.limits.maxTransactionKeys) (client-memory); nothing was written"
-            return finish(
-                run, .failure(GrepvineError.notApplied(.tooLarge, text)), context, replica)
+        if let refusal = Self.refusal(ofKeys: run.attempt.inputCount + keys.count, context) {
+            return finish(run, .failure(refusal), context, replica)
         }
         let unread = run.attempt.prepareToRead(keys, context, replica)
         run.stage = .reading(.init(remaining: unread[...], outstanding: outstanding))
         advance(run, context, replica)
+    }
+
+    /// Returns the error for a transaction that accesses so many keys; nil if it may.
+    private static func refusal(ofKeys count: Int, _ context: NodeContext) -> GrepvineError? {
+        guard count > context.limits.maxTransactionKeys else { return nil }
+        let text =
+            "transaction accesses \(count) keys, the limit is"
+            + " \(context.limits.maxTransactionKeys) (client-memory); nothing was written"
+        return .notApplied(.tooLarge, text)
     }
 
     /// Performs the next step of a stage that reads or writes, or leaves the stage after its last.

@@ -18,8 +18,8 @@ package struct Subscriptions {
 
     private var channels: [[UInt8]: Set<UInt64>] = [:]
     private var patterns: [[UInt8]: Set<UInt64>] = [:]
-    /// The simplified form of each of `patterns`.
-    private var globs: [[UInt8]: [UInt8]] = [:]
+    /// The keys of `patterns`.
+    private var globs: GlobIndex = GlobIndex()
     private var clients: [UInt64: [Kind: Set<[UInt8]>]] = [:]
     private var nameBytes: [UInt64: Int] = [:]
     /// The number of subscriptions to keyspace notifications, and how many of them need write
@@ -83,7 +83,7 @@ package struct Subscriptions {
         case .shard: channels[ShardChannel.prefix + name, default: []].insert(client)
         case .pattern:
             patterns[name, default: []].insert(client)
-            globs[name] = RedisGlob.simplified(name)
+            globs.insert(name)
         }
     }
 
@@ -103,7 +103,7 @@ package struct Subscriptions {
         case .shard: Self.remove(client, from: &channels, ShardChannel.prefix + name)
         case .pattern:
             Self.remove(client, from: &patterns, name)
-            if patterns[name] == nil { globs[name] = nil }
+            if patterns[name] == nil { globs.remove(name) }
         }
     }
 
@@ -126,8 +126,7 @@ package struct Subscriptions {
         var found: [(client: UInt64, pattern: [UInt8]?)] =
             (channels[channel] ?? []).sorted().map { ($0, nil) }
         guard !channel.starts(with: ShardChannel.prefix) else { return found }
-        let matching = globs.compactMap { RedisGlob.matches($1[...], channel[...]) ? $0 : nil }
-        for pattern in matching.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+        for pattern in globs.patterns(matching: channel) {
             found += patterns[pattern]!.sorted().map { ($0, pattern) }
         }
         return found

@@ -41,12 +41,18 @@ package struct BlockedClients {
         }
 
         let name: Name
-        var clients: [RequestID] = []
+        var clients: ArraySlice<RequestID> = []
         /// When the first clients must try again.
         var dueAt = Instant.distantFuture
         /// How many clients try at once. It grows while all of them find data.
         var window = 1
         var attempts = 0
+
+        /// Removes a client, usually the first, which moves no other.
+        mutating func remove(_ request: RequestID) {
+            guard clients.first == request else { return clients.removeAll { $0 == request } }
+            clients.removeFirst()
+        }
     }
 
     private struct AwaitedKey {
@@ -57,9 +63,13 @@ package struct BlockedClients {
     }
 
     private var clients: [RequestID: Client] = [:]
+    /// The keys of `clients` by session, oldest first.
+    private var sessions: [UInt64: [RequestID]] = [:]
     private var keys: [GrepvineKey: AwaitedKey] = [:]
     /// The keys of which a line may be due.
     private var dueKeys: Set<GrepvineKey> = []
+    /// The keys that were taken from `dueKeys`, and wait for a later call of `wake`.
+    private var overdueKeys: ArraySlice<GrepvineKey> = []
     /// The clients whose `undo` the next tick repeats.
     private var failedUndos: [RequestID] = []
     private var nextDue = Instant.distantFuture
@@ -70,6 +80,8 @@ package struct BlockedClients {
     /// The longest interval at which a key is polled while its notices are missing or fruitless.
     private static let maxPollInterval = Duration.milliseconds(100)
     private static let maxWindow = 256
+    /// The number of keys whose lines one call of `wake` advances.
+    private static let maxKeysPerWake: Int = 256
     private static let maxUndoTime = Duration.seconds(60)
 
     package init() {}
@@ -84,7 +96,7 @@ package struct BlockedClients {
     package var count: Int { clients.values.count { $0.line != nil && !$0.isGone } }
 
     package mutating func nextWake(hasWakeUps: Bool, now: Instant) -> Instant {
-        hasWakeUps ? now : min(nextDue, nextTimeout)
+        hasWakeUps || !overdueKeys.isEmpty ? now : min(nextDue, nextTimeout)
     }
 
     // MARK: Attempts
@@ -98,6 +110,7 @@ package struct BlockedClients {
             transaction: transaction, keys: transaction.awaitedKeys, since: context.now.wall,
             deadline: timeout == .seconds(Int64.max)
                 ? .distantFuture : context.now.instant + timeout)
+        sessions[request.session, default: []].append(request)
         attempt(request, context)
     }
 
@@ -187,12 +200,14 @@ package struct BlockedClients {
         _ context: NodeContext
     ) {
         guard let client = clients.removeValue(forKey: request) else { return }
+        sessions[request.session]?.removeAll { $0 == request }
+        if sessions[request.session]?.isEmpty == true { sessions[request.session] = nil }
         context.reply(response, to: request)
         for key in client.keys where client.line != nil {
             guard let index = keys[key]?.lines.firstIndex(where: { $0.name == client.line }) else {
                 continue
             }
-            keys[key]?.lines[index].clients.removeAll { $0 == request }
+            keys[key]?.lines[index].remove(request)
             keys[key]?.lines.removeAll(where: \.clients.isEmpty)
             guard keys[key]?.lines.isEmpty == true else { continue }
             keys[key] = nil
@@ -246,16 +261,18 @@ package struct BlockedClients {
     package mutating func wake(_ tracker: inout KeyTracker, _ context: NodeContext) {
         let now = context.now.instant
         for wakeUp in tracker.takeWakeUps() { handle(wakeUp, context) }
-        if nextDue <= now {
-            let due = dueKeys.sorted()
+        if nextDue <= now, overdueKeys.isEmpty {
+            overdueKeys = dueKeys.sorted()[...]
             dueKeys = []
             nextDue = .distantFuture
-            for key in due {
-                for index in keys[key]?.lines.indices ?? 0..<0 {
-                    advance(lineAt: index, of: key, context)
-                }
+        }
+        for key in overdueKeys.prefix(Self.maxKeysPerWake) {
+            for index in keys[key]?.lines.indices ?? 0..<0 {
+                advance(lineAt: index, of: key, context)
             }
         }
+        let hasMore: Bool = overdueKeys.count > Self.maxKeysPerWake
+        overdueKeys = hasMore ? overdueKeys.dropFirst(Self.maxKeysPerWake) : []
         guard nextTimeout <= now else { return }
         var next = Instant.distantFuture
         for client in clients.values where client.deadline > now {
@@ -315,7 +332,7 @@ package struct BlockedClients {
     package mutating func sessionClosed(
         _ session: UInt64, _ tracker: inout KeyTracker, _ context: NodeContext
     ) {
-        for request in requests(where: { request, _ in request.session == session }) {
+        for request in sessions[session] ?? [] {
             clients[request]?.isGone = true
             interrupt(request, with: .null, &tracker, context)
         }
@@ -325,8 +342,7 @@ package struct BlockedClients {
     package mutating func unblock(
         _ session: UInt64, withError: Bool, _ tracker: inout KeyTracker, _ context: NodeContext
     ) -> Bool {
-        guard let request = requests(where: { $0.session == session && $1.line != nil }).first
-        else { return false }
+        guard let request = sessions[session]?.first(where: isWaiting) else { return false }
         let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
         interrupt(request, with: withError ? .error(text) : .null, &tracker, context)
         return true
@@ -334,7 +350,7 @@ package struct BlockedClients {
 
     /// Makes the commands of these sessions time out now. An attempt that is running finishes first.
     package mutating func timeOut(_ sessions: Set<UInt64>, _ context: NodeContext) {
-        for request in clients.keys.filter({ sessions.contains($0.session) }) {
+        for request in sessions.flatMap({ self.sessions[$0] ?? [] }) {
             clients[request]?.deadline = context.now.instant
         }
         nextTimeout = context.now.instant

@@ -61,10 +61,9 @@ package struct KeyTracker: ~Copyable {
     private var unswept = PartitionSet()
     private var owners = OwnerStreams()
     private var reports = ChangeReports()
-    /// The clients in broadcasting mode, in ascending order.
-    private var broadcastClients: [UInt64] = []
-    /// The connection that receives the invalidations of each client that redirects them.
-    private var redirects: [UInt64: UInt64] = [:]
+    private var broadcastClients: BroadcastClients = BroadcastClients()
+    /// The clients that redirect their invalidations, by the connection that receives them.
+    private var redirects: [UInt64: Set<UInt64>] = [:]
     /// For each partition, a time at which its keys were current, and a time before which none of
     /// them expires. Both are empty while there are no clients.
     private var currentAt: [Instant] = []
@@ -106,10 +105,10 @@ extension KeyTracker {
     ) {
         guard options != nil || clients[session] == nil else { return }
         let isFirst = clients.isEmpty
-        clients[session, default: TrackingClient()].options = options
-        redirects[session] = options?.redirect
+        let old: TrackingOptions? = exchange(
+            &clients[session, default: TrackingClient()].options, with: options)
+        replace(old, by: options, of: session, context)
         hasOutput = true
-        if options?.isBroadcast == true { updateBroadcast(context) }
         guard isFirst else { return }
         allCurrentAt = context.now.instant
         currentAt = Array(repeating: allCurrentAt, count: Partition.count)
@@ -122,8 +121,7 @@ extension KeyTracker {
     package mutating func close(_ session: UInt64, _ context: NodeContext) {
         releaseKeys(of: session)
         guard let client = clients.removeValue(forKey: session) else { return }
-        redirects[session] = nil
-        if client.options?.isBroadcast == true { updateBroadcast(context) }
+        replace(client.options, by: nil, of: session, context)
         if clients.isEmpty { self = KeyTracker() }
         hasOutput = true
     }
@@ -133,7 +131,7 @@ extension KeyTracker {
         _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         close(session, context)
-        for client in redirects.filter({ $0.value == session }).keys.sorted() {
+        for client in redirects[session]?.sorted() ?? [] {
             context.perform(.invalidation(.redirectBroken(session), to: client))
         }
     }
@@ -218,10 +216,19 @@ extension KeyTracker {
         }
     }
 
-    private mutating func updateBroadcast(_ context: NodeContext) {
-        broadcastClients = clients.filter { $0.value.options?.isBroadcast == true }.keys.sorted()
-        let prefixes = Set(broadcastClients.flatMap { clients[$0]?.options?.prefixes ?? [] })
-        owners.subscribe(to: prefixes.sorted { $0.lexicographicallyPrecedes($1) }, context)
+    /// Updates the indexes of redirections and prefixes after a client's options have changed.
+    private mutating func replace(
+        _ old: TrackingOptions?, by new: TrackingOptions?, of session: UInt64,
+        _ context: NodeContext
+    ) {
+        if let target = old?.redirect {
+            redirects[target]?.remove(session)
+            if redirects[target]?.isEmpty == true { redirects[target] = nil }
+        }
+        if let target = new?.redirect { redirects[target, default: []].insert(session) }
+        guard old?.isBroadcast == true || new?.isBroadcast == true else { return }
+        broadcastClients.replace(old?.prefixes ?? [], by: new?.prefixes ?? [], of: session)
+        owners.subscribe(to: broadcastClients.prefixes, context)
     }
 }
 
@@ -347,7 +354,7 @@ extension KeyTracker {
         if receipt == .broken { context.metrics.tracking.brokenStreams += 1 }
         guard receipt == .accepted || receipt == .acceptedAfterGap else { return }
         if receipt == .acceptedAfterGap || message.isIncomplete {
-            for session in broadcastClients { dropAll(of: session) }
+            for session in broadcastClients.sessions { dropAll(of: session) }
         }
         for item in message.items {
             switch item {
@@ -403,7 +410,8 @@ extension KeyTracker {
     }
 
     private mutating func broadcast(_ key: GrepvineKey, cause: GrepvineVersion) {
-        for session in broadcastClients where clients[session]?.options?.broadcasts(key) == true {
+        for session in broadcastClients.sessions
+        where clients[session]?.options?.broadcasts(key) == true {
             clients[session]?.invalidate(key, cause: cause)
             markReady(session)
         }
@@ -486,7 +494,7 @@ extension KeyTracker {
         allCurrentAt = now
         for partition in Partition.all {
             let index = Int(partition.number)
-            guard !table.isEmpty(partition) || !broadcastClients.isEmpty else {
+            guard !table.isEmpty(partition) || !broadcastClients.sessions.isEmpty else {
                 currentAt[index] = now
                 continue
             }
@@ -501,7 +509,7 @@ extension KeyTracker {
         invariant(
             allCurrentAt >= limit, rule: "I4",
             "keys stay cached that are unconfirmed for \(now - allCurrentAt)")
-        for session in broadcastClients where hasUnconfirmed { dropAll(of: session) }
+        for session in broadcastClients.sessions where hasUnconfirmed { dropAll(of: session) }
     }
 
     /// Sends a Redis client its invalidations, or answers a client's poll if it has one.

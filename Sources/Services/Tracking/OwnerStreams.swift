@@ -117,7 +117,6 @@ struct OwnerStreams {
 
     /// Asks all owners for the changes of the names with these prefixes.
     mutating func subscribe(to new: [[UInt8]], _ context: NodeContext) {
-        let new = new.count > TrackMessage.maxPrefixes ? [[]] : new
         guard new != prefixes else { return }
         prefixes = new
         for node in streams.keys.sorted() {
