@@ -72,11 +72,16 @@ def preload(tmp_path: pathlib.Path) -> Preload:
 @pytest.fixture
 def small_disk(tmp_path: pathlib.Path) -> Iterator[pathlib.Path]:
     """A file system of 64 MiB, which is mounted only in the namespace of another process."""
-    script = f"mount -t tmpfs -o size=64m none {tmp_path}; echo; read -r _"
+    script = f"mount -t tmpfs -o size=64m,nr_inodes=500 none {tmp_path}; echo; read -r _"
     with subprocess.Popen(["unshare", "-Urm", "sh", "-ec", script],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:
         assert owner.stdout and owner.stdout.readline()
         yield pathlib.Path(f"/proc/{owner.pid}/root{tmp_path}")
+
+
+def fill(disk: pathlib.Path) -> None:
+    with open(disk / "other", "ab") as other:
+        subprocess.run(["cat", "/dev/zero"], stdout=other, stderr=subprocess.DEVNULL)
 
 
 def value(key: int, size: int) -> bytes:
@@ -130,16 +135,38 @@ def test_a_store_without_mappings_refuses_writes_until_keys_are_deleted(
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
 def test_restarts_on_a_full_disk_use_up_no_reserve(
         small_disk: pathlib.Path, new_cluster: NewCluster, how: signal.Signals) -> None:
-    def fill() -> None:
-        with open(small_disk / "other", "ab") as other:
-            subprocess.run(["cat", "/dev/zero"], stdout=other, stderr=subprocess.DEVNULL)
-
     [node] = new_cluster("--data", small_disk / "data").start(1)
     for key in range(10):
         call(node.resp, "SET", key, "value")
     taken = []
     for key in range(8):
-        restart(node, how, between=fill)
+        restart(node, how, between=lambda: fill(small_disk))
         assert (call(node.resp, "DEL", key), call(node.resp, "DBSIZE")) == (1, 9 - key)
         taken.append((small_disk / "other").stat().st_size)
     assert taken[-1] == taken[3], taken
+
+
+def test_restarts_on_a_full_disk_leave_no_nearly_empty_files(
+        small_disk: pathlib.Path, new_cluster: NewCluster) -> None:
+    [node] = new_cluster("--data", small_disk / "data").start(1)
+    with Connection(node.resp) as client:
+        client.pipeline([("SET", key, "v" * 100) for key in range(1000)])
+    for key in range(12):
+        restart(node, signal.SIGTERM, between=lambda: fill(small_disk))
+        assert (call(node.resp, "DEL", key), call(node.resp, "DBSIZE")) == (1, 999 - key)
+
+
+def test_the_state_is_written_while_no_inode_is_free(
+        small_disk: pathlib.Path, new_cluster: NewCluster) -> None:
+    [node] = new_cluster("--data", small_disk / "data").start(1)
+    call(node.resp, "SET", "key", "value")
+    with pytest.raises(OSError, match="No space left"):
+        for number in range(500):
+            (small_disk / str(number)).touch()
+    for user in "ann", "bob":
+        assert call(node.resp, "ACL", "SETUSER", user, "on", "nopass") == b"OK"
+    for number in range(20):
+        (small_disk / str(number)).unlink()
+    restart(node, signal.SIGKILL)
+    assert call(node.resp, "GET", "key") == b"value"
+    assert call(node.resp, "ACL", "USERS") == [b"ann", b"bob", b"default"]

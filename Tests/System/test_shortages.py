@@ -65,6 +65,14 @@ int socket(int family, int type, int protocol) {
     return lacks("sockets", ENOBUFS) ? -1 : NEXT(socket)(family, type, protocol);
 }
 
+// Fails as it does without memory. OpenSSL's header is not needed for that.
+int EVP_PBE_scrypt(
+    char *password, size_t size, char *salt, size_t saltSize, size_t n, size_t r, size_t p,
+    size_t memory, char *key, size_t keySize) {
+    if (lacks("scrypt", ENOMEM)) return 0;
+    return NEXT(EVP_PBE_scrypt)(password, size, salt, saltSize, n, r, p, memory, key, keySize);
+}
+
 int posix_fallocate(int file, off_t start, off_t size) {
     return lacks("disk", ENOSPC) ? ENOSPC : NEXT(posix_fallocate)(file, start, size);
 }
@@ -162,6 +170,34 @@ def test_a_client_is_told_why_its_connection_is_refused(new_cluster, environment
         with Connection(node.http) as connection:
             response = connection.reader.read()
         assert response.startswith(b"HTTP/1.1 503") and b"max_user_watches" in response
+
+
+def test_a_password_that_cannot_be_hashed_fails_one_request(new_cluster, environment) -> None:
+    [node] = new_cluster().start(1, env=environment)
+    call(node.resp, "ACL", "SETUSER", "bob", "on", ">secret")
+    with shortage(node, "scrypt"):
+        for command in ("AUTH", "bob", "secret"), ("ACL", "SETUSER", "eve", "on", ">other"):
+            with pytest.raises(Failure, match="refused the memory"):
+                call(node.resp, *command)
+    assert call(node.resp, "AUTH", "bob", "secret") == b"OK"
+    assert call(node.resp, "ACL", "GETUSER", "eve") is None
+
+
+def test_the_state_is_written_while_no_descriptor_is_free(new_cluster) -> None:
+    [node] = new_cluster().start(1, persistent=True)
+
+    def used() -> set[int]:
+        return set(map(int, os.listdir(f"/proc/{node.process.pid}/fd")))
+
+    with contextlib.ExitStack() as stack:
+        # Connections fill the gaps, so that no descriptor below the limit is free.
+        for _ in range(8):
+            connection = stack.enter_context(Connection(node.resp))
+            connection.call("PING")
+        limit = min(set(range(4096)) - used())
+        resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (limit, limit))
+        for user in "ann", "bob":
+            assert connection.call("ACL", "SETUSER", user, "on", "nopass") == b"OK"
 
 
 def test_a_node_without_all_of_its_threads_does_not_start(environment) -> None:

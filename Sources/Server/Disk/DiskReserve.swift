@@ -70,6 +70,13 @@ final class DiskReserve {
         shrink(to: size - bytes)
     }
 
+    /// Releases all space and the file's inode, until `reclaim`.
+    func lendFile() {
+        lend(size)
+        if descriptor >= 0 { close(exchange(&descriptor, with: -1)) }
+        unlink("\(directory)/\(fileName)")
+    }
+
     /// Ends the loans, and takes as much of `target` as the disk has. A quota does not show in the
     /// free space, so smaller steps follow one that fails.
     func reclaim(upTo target: Int) {

@@ -124,13 +124,15 @@ enum DurableFile {
         let reserve = DiskReserve(directory: directory, fileName: "reserve")
         defer { reserve.reclaim(upTo: 2 * (bytes.count + 64 << 10)) }
         // Another program may take what is released, so the first loan is as small as possible.
-        var loans = [reserve.size, bytes.count + DiskReserve.slack]
+        var loans: [() -> Void] = [
+            reserve.lendFile, { reserve.lend(bytes.count + DiskReserve.slack) },
+        ]
         while true {
             do throws(DataDirectoryError) {
                 return try replace(directory, name, with: bytes, mode: mode, progress: progress)
             } catch {
-                guard error.isOutOfSpace, let loan = loans.popLast() else { throw error }
-                reserve.lend(loan)
+                guard error.isOutOfSpace, let lend = loans.popLast() else { throw error }
+                lend()
             }
         }
     }

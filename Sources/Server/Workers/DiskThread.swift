@@ -9,7 +9,7 @@ import Synchronization
 /// checkpoints, and deletes the files that a checkpoint makes obsolete.
 final class DiskThread: @unchecked Sendable {
     // Sendable: all state is immutable except `worker`, which only `start` and `stop` use, and
-    // `obsolete`, which only the disk thread uses.
+    // `obsolete` and `spares`, which only the disk thread uses.
     /// A request from the node's thread to the disk thread.
     enum Job: Sendable {
         case sync([Int32])
@@ -29,6 +29,8 @@ final class DiskThread: @unchecked Sendable {
     private var worker: WorkerThread?
     /// Serial numbers of the log files to delete after the next checkpoint that is written.
     private var obsolete: [UInt64] = []
+    /// Descriptors that are held only to be closed when the state finds no others.
+    private var spares: [Int32] = []
     private let write: Writer
     private let stepStartTime = Atomic<Int64>(Int64.max)
 
@@ -61,6 +63,22 @@ final class DiskThread: @unchecked Sendable {
         self.directory = directory
         self.reports = reports
         jobs = Mailbox(capacity: 3, wakeup: try Wakeup())
+        takeSpares()
+    }
+
+    deinit { releaseSpares() }
+
+    /// Holds the two descriptors that a state needs at a time: for its file and for its reserve.
+    private func takeSpares() {
+        while spares.count < 2 {
+            let spare: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+            guard spare >= 0 else { return }
+            spares.append(spare)
+        }
+    }
+
+    private func releaseSpares() {
+        for spare in exchange(&spares, with: []) { close(spare) }
     }
 
     static func replaceCheckpoint(
@@ -116,11 +134,13 @@ final class DiskThread: @unchecked Sendable {
         }
     }
 
-    /// Waits for free descriptors if there are none, since a state that is not written stops the node.
+    /// Uses the spare descriptors if there are no others, and waits if those are taken from it,
+    /// since a state that is not written stops the node.
     private func writeState(
         _ state: PersistedNodeState, to file: StateFile, _ joinIDFile: JoinIDFile?
     ) throws(DataDirectoryError) {
         let deadline = SystemClock.instant() + Self.descriptorTimeout
+        defer { takeSpares() }
         while true {
             do throws(DataDirectoryError) {
                 try file.write(state, progress: beginStep)
@@ -130,7 +150,7 @@ final class DiskThread: @unchecked Sendable {
                 guard error.shortage == .descriptors, SystemClock.instant() < deadline else {
                     throw error
                 }
-                usleep(20_000)
+                if spares.isEmpty { usleep(20_000) } else { releaseSpares() }
             }
         }
     }

@@ -64,8 +64,8 @@ package struct AccessControl {
     package mutating func handle(_ result: CredentialTask.Result, _ context: NodeContext)
         -> AccountChangeQueue.Pending?
     {
-        if let change = changes.complete(with: result) { return change }
-        logins.finish(result, table, now: context.now.instant)
+        if let change = changes.complete(with: result, context) { return change }
+        logins.finish(result, table, context)
         expireAndRelease(context)
         return nil
     }

@@ -22,24 +22,24 @@ package struct AccountChangeQueue {
         var confirmation: (epoch: UInt64, deadline: Instant)?
 
         /// Completes the change with the hashes and the random bytes of its task.
-        mutating func complete(with result: CredentialTask.Result) {
+        mutating func complete(hashes: [PasswordHash], randomBytes: [UInt8]) {
             switch change.action {
             case .setUser(let name, _, let mustBeNew):
                 let steps = drafts.map { draft -> AccountChange.Step in
                     switch draft {
                     case .ready(let step): step
                     case .password(let range, adds: false):
-                        .removePassword(Array(result.hashes[range]))
+                        .removePassword(Array(hashes[range]))
                     case .password(let range, adds: true):
                         .addPassword(
-                            new: result.hashes[range.upperBound - 1],
-                            known: Array(result.hashes[range]))
+                            new: hashes[range.upperBound - 1],
+                            known: Array(hashes[range]))
                     }
                 }
                 change.action = .setUser(name, steps, mustBeNew: mustBeNew)
             case .addToken(let draft):
-                let id = Array(result.randomBytes.prefix(Credentials.tokenIDLength / 2)).hexadecimal
-                let secret = Array(result.randomBytes.suffix(32)).hexadecimal
+                let id = Array(randomBytes.prefix(Credentials.tokenIDLength / 2)).hexadecimal
+                let secret = Array(randomBytes.suffix(32)).hexadecimal
                 report.token = Credentials.tokenPrefix + id + "_" + secret
                 var token = Account(name: Account.tokenPrefix + id)
                 token.isEnabled = true
@@ -67,10 +67,15 @@ package struct AccountChangeQueue {
         queue.append(pending)
     }
 
-    /// Completes the change that has waited for the task, if there is one, and returns it.
-    mutating func complete(with result: CredentialTask.Result) -> Pending? {
+    /// Completes the change that has waited for the task, if there is one, and returns it. Refuses
+    /// it if the task has failed.
+    mutating func complete(with result: CredentialTask.Result, _ context: NodeContext) -> Pending? {
         guard let index = queue.firstIndex(where: { $0.id == result.id }) else { return nil }
-        queue[index].complete(with: result)
+        guard let hashes = result.hashes else {
+            context.reply(.failure(CredentialTask.shortage), to: queue.remove(at: index).request)
+            return nil
+        }
+        queue[index].complete(hashes: hashes, randomBytes: result.randomBytes)
         return queue[index]
     }
 

@@ -82,12 +82,20 @@ struct LoginQueue {
         return .pending
     }
 
-    /// Records the hashes of an attempt's password.
-    mutating func finish(_ result: CredentialTask.Result, _ table: AccountTable, now: Instant) {
+    /// Records the hashes of an attempt's password. Without them, it fails with no penalty.
+    mutating func finish(
+        _ result: CredentialTask.Result, _ table: AccountTable, _ context: NodeContext
+    ) {
         guard let index = attempts.firstIndex(where: { $0.task == result.id }) else { return }
+        guard let hashes = result.hashes else {
+            for request in attempts.remove(at: index).waiters {
+                context.reply(.failure(CredentialTask.shortage), to: request)
+            }
+            return
+        }
+        let now: Instant = context.now.instant
         let source = attempts[index].source
-        let match = table.entries[source.user]?.account.passwords.first(
-            where: result.hashes.contains)
+        let match = table.entries[source.user]?.account.passwords.first(where: hashes.contains)
         attempts[index].task = nil
         attempts[index].match = match
         if let match { verified[match] = attempts[index].digest }

@@ -70,16 +70,10 @@ final class Compactor {
     /// Compacts until a segment's file can be deleted, in memory or on disk. Does nothing if the
     /// log has fewer than `minDeadBytes` to reclaim.
     func compactForLogSpace(minDeadBytes: Int, in store: inout RecordStore) {
-        while !store.hasFreed,
-            store.segments.totals.sealedDeadBytes + store.segments.totals.coldDeadBytes
-                >= minDeadBytes
-        {
+        while !store.hasFreed {
             if victim == 0 {
-                let states = store.segments.states
-                let candidates = [false, true].compactMap { bestVictim(in: store, isCold: $0) }
-                let best = candidates.max { states[$0].deadShare < states[$1].deadShare }
-                guard let best else { return }
-                begin(best, in: store)
+                guard let next = victimForLogSpace(minDeadBytes, in: store) else { return }
+                begin(next, in: store)
             }
             guard step(in: &store) != nil else { return }
         }
@@ -249,6 +243,23 @@ final class Compactor {
         // A segment on disk comes second, because compacting it loads its records into memory.
         guard store.diskTier.needsCompaction(in: store) else { return nil }
         return bestVictim(in: store, isCold: true)
+    }
+
+    /// Returns the segment whose file is cheapest to free; nil if there is too little to reclaim.
+    private func victimForLogSpace(_ minBytes: Int, in store: borrowing RecordStore) -> Int? {
+        let states = store.segments.states
+        if store.segments.totals.sealedDeadBytes + store.segments.totals.coldDeadBytes >= minBytes {
+            return [false, true].compactMap { bestVictim(in: store, isCold: $0) }
+                .max { states[$0].deadShare < states[$1].deadShare }
+        }
+        // A restart seals the open segments, however little they hold.
+        let busy: [Int] = [store.evictionVictim, store.compressionVictim]
+        return states.indices.first { number in
+            let state: SegmentState = states[number]
+            return state.holdsFullRecords && !state.isOpen && !busy.contains(number)
+                && state.liveBytes > 0 && state.liveBytes <= state.capacity / 4
+                && state.capacity - state.liveBytes >= minBytes
+        }
     }
 
     /// Returns the sealed segment with the highest share of dead bytes, on disk if `isCold` and

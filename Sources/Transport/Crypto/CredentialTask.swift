@@ -18,12 +18,17 @@ package struct CredentialTask: Sendable {
     /// The hashes of a task's inputs, in their order, and random bytes for a token.
     package struct Result: Sendable {
         package let id: UInt64
-        package let hashes: [PasswordHash]
+        /// Nil if there was no memory for a hash.
+        package let hashes: [PasswordHash]?
         package let randomBytes: [UInt8]
     }
 
     package let id: UInt64
     package let inputs: [Input]
+
+    /// The reply to a request whose task has no hashes.
+    package static let shortage: GrepvineError = .notApplied(
+        .overloaded, "the system refused the memory for checking a password; retry later")
 
     package init(id: UInt64, inputs: [Input]) {
         self.id = id
@@ -33,17 +38,20 @@ package struct CredentialTask: Sendable {
     /// Hashes each input with scrypt (RFC 7914; N = 2^14, r = 8, p = 1), which takes 16 MiB and
     /// some tens of milliseconds.
     package func run() -> Result {
-        let hashes = inputs.map { input in
+        let hashes: [PasswordHash] = inputs.compactMap { input in
             let salt = input.salt ?? Array(GrepvineSecretKey.random().bytes.prefix(16))
             var hash = [UInt8](repeating: 0, count: 32)
             let digest = input.digest.map { CChar(truncatingIfNeeded: $0) }
             let status = EVP_PBE_scrypt(
                 digest, digest.count, salt, salt.count, 1 << 14, 8, 1, 32 << 20, &hash, 32)
-            precondition(status == 1, "scrypt failed in OpenSSL")
+            guard status == 1 else {
+                ERR_clear_error()
+                return nil
+            }
             return PasswordHash(salt: salt, hash: hash)
         }
         return Result(
-            id: id, hashes: hashes,
+            id: id, hashes: hashes.count == inputs.count ? hashes : nil,
             randomBytes: GrepvineSecretKey.random().bytes + GrepvineSecretKey.random().bytes)
     }
 }
