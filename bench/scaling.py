@@ -4,9 +4,9 @@
 Each job runs on a new node at its size and at a tenth of that, and on a new Valkey at its size.
 The growth is the ratio of the node's CPU time in all threads, and of its peak of resident memory
 above that of the empty node. That counts as at least 4 MiB, because it grows in huge pages. The
-pause is the CPU time of the longest turn of the event loop. The exit code is 1 if a growth exceeds 15, or if a pause
-exceeds both three times Valkey's and the 20 ms that work in time slices can take. Needs a C
-compiler.
+pause is the CPU time of the longest turn of the event loop. The exit code is 1 if a growth exceeds
+15, or if a pause exceeds both three times Valkey's and the 20 ms that work in time slices can take.
+Needs a C compiler.
 """
 
 import argparse

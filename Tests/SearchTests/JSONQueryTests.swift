@@ -50,9 +50,11 @@ struct JSONQueryTests {
         arguments: [
             "@.n == length($.items)", "@.n == length($.text)", "@.n == 4000 && @.s != $.text",
             "search($.text, 'y') && @.n == 4000", "$.items == $.copy && @.n == 4000",
+            "@ != $ && @.n == 4000", "$.items != @.a && @.n == 4000",
         ])
     func absoluteOperands(_ filter: String) throws {
-        let items = "[" + (1...4000).map { #"{"n":\#($0),"s":"x"}"# }.joined(separator: ",") + "]"
+        let items =
+            "[" + (1...4000).map { #"{"n":\#($0),"s":"x","a":[]}"# }.joined(separator: ",") + "]"
         let long = String(repeating: "x", count: filter.contains("length") ? 3999 : 199_999) + "y"
         let text = Array(#"{"items":\#(items),"copy":\#(items),"text":"\#(long)"}"#.utf8)
         let query = try JSONQuery("$.items[?\(filter)].n")

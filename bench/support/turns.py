@@ -30,6 +30,7 @@ class Turns:
 
     def take(self, server: Process) -> float:
         """Returns the server's longest turn in ms since the last call."""
+        assert server.process
         with open(self.directory / str(server.process.pid), "r+b", buffering=0) as file:
             nanoseconds = int.from_bytes(file.read(8), "little")
             file.seek(0)

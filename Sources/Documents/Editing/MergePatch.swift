@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// A JSON merge patch (RFC 7396). Names and values keep their spelling. They are ranges of the
 /// patch's text, so that a member takes no allocation.
 package struct MergePatch {
@@ -21,7 +23,7 @@ package struct MergePatch {
         /// The last of equal names counts.
         fileprivate(set) var members: [Member] = []
         /// The positions in `members` by a hash of the name, or by the next number that is free.
-        fileprivate var positions: [Int: Int] = [:]
+        fileprivate var positions: [UInt64: Int] = [:]
     }
 
     let text: [UInt8]
@@ -29,9 +31,12 @@ package struct MergePatch {
     private(set) var root: Part = .object(0)
     private var names: [UInt8] = []
     private var memberCount: Int = 0
+    /// It depends on the whole text, so that no choice of names makes their hashes collide.
+    private let hashKey: SipHash.Key
 
     package init(_ text: [UInt8]) throws(SchemaViolation) {
         self.text = text
+        hashKey = SipHash.Key(low: Self.hash(text, .zero), high: 0)
         var reader = try JSONReader(document: text, maxDepth: DocumentSchema.maxDocumentDepth)
         root = try readPart(from: &reader)
     }
@@ -44,16 +49,18 @@ package struct MergePatch {
     /// Returns the position of the member with an unescaped name.
     func position(of name: [UInt8], in object: Object) -> Int? { find(name, in: object).position }
 
-    private func find(_ name: [UInt8], in object: Object) -> (hash: Int, position: Int?) {
-        var hasher: Hasher = Hasher()
-        // The pointer does not escape.
-        unsafe name.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
-        var hash: Int = hasher.finalize()
+    private func find(_ name: [UInt8], in object: Object) -> (hash: UInt64, position: Int?) {
+        var hash: UInt64 = Self.hash(name, hashKey)
         while let position = object.positions[hash] {
             if names[object.members[position].name] == name[...] { return (hash, position) }
             hash &+= 1
         }
         return (hash, nil)
+    }
+
+    private static func hash(_ bytes: [UInt8], _ key: SipHash.Key) -> UInt64 {
+        // Bytes have no padding that the raw span could expose.
+        unsafe SipHash13(bytes.span.bytes, key).finalized()
     }
 
     private mutating func readPart(from reader: inout JSONReader) throws(SchemaViolation) -> Part {

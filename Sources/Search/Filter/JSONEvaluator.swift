@@ -26,6 +26,8 @@ final class JSONEvaluator {
         init(_ count: Int) { self = .scalar(.number(JSONNumber(Array(String(count).utf8)))) }
     }
 
+    private typealias Entries = [(key: [UInt8], value: JSONNode)]
+
     /// The limits on work, whose unit is about the cost of reading one byte.
     private static let minWork = 256 << 10
     private static let workPerByte = 1024
@@ -51,6 +53,8 @@ final class JSONEvaluator {
     private var absoluteValues: [Int: Value] = [:]
     private var absoluteTests: [Int: Bool?] = [:]
     private var absoluteScalars: [JSONNode: JSONScalar?] = [:]
+    /// The containers among those operands and within them, with their entries once compared.
+    private var absoluteEntries: [JSONNode: Entries?] = [:]
     private var outline: JSONOutline = JSONOutline()
     /// The patterns that were taken from the document; nil for an invalid one.
     private var regexes: [IRegexp.Source: IRegexp?] = [:]
@@ -77,6 +81,7 @@ final class JSONEvaluator {
         absoluteResults = [:]
         absoluteValues = [:]
         absoluteTests = [:]
+        absoluteEntries = [:]
         heldNodes = 0
     }
 
@@ -333,10 +338,18 @@ final class JSONEvaluator {
         if let known = absoluteValues[query.position] { return known }
         let value: Value = try evaluate(operand, at: current)
         absoluteValues[query.position] = value
-        if case .node(let node) = value, node.size > Self.maxSmallScalarSize {
-            absoluteScalars[node] = .some(try scalar(of: value))
-        }
+        if case .node(let node) = value { try remember(node) }
         return value
+    }
+
+    /// Saves reading a large node again for each child that is compared with it.
+    private func remember(_ node: JSONNode) throws(Untestable) {
+        guard node.size > Self.maxSmallScalarSize else { return }
+        if !node.isContainer {
+            absoluteScalars[node] = .some(try scalar(of: .node(node)))
+        } else if absoluteEntries[node] == nil {
+            absoluteEntries[node] = .some(nil)
+        }
     }
 
     private func evaluate(_ operand: JSONExpression.Operand, at current: JSONNode)
@@ -445,8 +458,12 @@ final class JSONEvaluator {
     }
 
     /// Returns and holds an array's elements in order, or an object's members sorted by name.
-    private func entries(of node: JSONNode) throws(Untestable) -> [(key: [UInt8], value: JSONNode)]
-    {
+    private func entries(of node: JSONNode) throws(Untestable) -> Entries {
+        let remembered: Entries?? = absoluteEntries.isEmpty ? nil : absoluteEntries[node]
+        if let known = remembered ?? nil {
+            heldNodes += known.count
+            return known
+        }
         var entries = try withChildren(of: node) { $0.map { (key: [UInt8](), value: $0) } }
         if !node.isArray {
             // Sorting takes several steps for each member.
@@ -456,6 +473,11 @@ final class JSONEvaluator {
             entries = members.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         }
         try hold(entries.count)
+        if remembered != nil {
+            try hold(entries.count)
+            absoluteEntries[node] = entries
+            for entry in entries { try remember(entry.value) }
+        }
         return entries
     }
 }
