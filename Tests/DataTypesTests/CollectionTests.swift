@@ -147,7 +147,7 @@ struct CollectionTests {
         let argumentPool = [
             "a", "b", "1", "2", "-1", "0", "*", "*", "before", "maxlen", "incr", "\t\n\\",
         ]
-        var generator = SeededGenerator(seed: 12)
+        var generator = SeededGenerator(testSeed: 12)
         for names in names {
             var cached = StoredValue?.none
             var reencoded = StoredValue?.none
@@ -196,7 +196,7 @@ struct CollectionTests {
         let text = CollectionTextCodec.encode(elements)
         #expect(text.count { $0 == 10 } == 4)
         #expect(CollectionTextCodec.decode(text) == elements)
-        var random = SeededGenerator(seed: 7)
+        var random = SeededGenerator(testSeed: 7)
         for _ in 0..<2_000 {
             let bytes = (0..<Int.random(in: 0..<40, using: &random)).map { _ in
                 [9, 10, 92, 97, 116, 48].randomElement(using: &random)! as UInt8
@@ -229,6 +229,7 @@ struct CollectionTests {
             ("bitfield set u2 0 3 incrby u2 0 1", "0 0"),
             ("bitfield set u2 0 3 overflow sat incrby u2 0 1", "0 3"),
             ("bitfield set u2 0 3 overflow fail incrby u2 0 1", "0 -"),
+            ("bitfield overflow fail incrby u2 16 9;strlen", "3"),
             ("bitfield set i8 0 -128 overflow sat incrby i8 0 -1", "0 -128"),
             ("bitfield set i64 0 -1 get i64 0", "0 -1"), ("bitfield get i65 0", badType),
             ("bitfield_ro get u8 0", "0"),

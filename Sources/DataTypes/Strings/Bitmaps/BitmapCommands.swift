@@ -127,6 +127,11 @@ extension AtomicCommand {
                 operation.isSet ? 0 : old, plus: operand,
                 saturating: operation.overflow == .saturate)
             guard !didOverflow || operation.overflow != .fail else {
+                // As in Valkey, the string grows to hold a field that is not written.
+                if operation.offset + type.width > 8 * (value?.bytes.count ?? 0) {
+                    value.writeBits(
+                        UInt64(bitPattern: old), at: operation.offset, width: type.width)
+                }
                 replies.append(.null)
                 continue
             }
