@@ -24,7 +24,8 @@ WORKER_METRICS = [
     "compaction_copied_bytes_total"]
 DOCUMENTS = 4000
 # The sanitizer reports `UnsafeContinuation.resume(returning:)` if it runs before the task has
-# suspended, because it does not see the runtime's ordering (findings/swift-tsan-early-resume.sh).
+# suspended, because it does not see the runtime's ordering: the runtime is not instrumented. A real
+# race in the same program is still reported.
 SUPPRESSIONS = "race_top:sScc6resume9returning\n"
 
 

@@ -30,7 +30,7 @@ enum Listpack {
 
     /// Skips the length at the end of an entry of `size` bytes, which has seven bits in each byte.
     /// Redis 7.0 writes a leading zero if all these bits are set, as for 16,383; Redis 8.8 and
-    /// Valkey 9.1 do not (findings/listpack-back-length-differs.sh).
+    /// Valkey 9.1 do not.
     private static func skipTrailingLength(of size: Int, _ reader: inout ByteReader) -> Bool {
         let count = (size.bitWidth - size.leadingZeroBitCount + 6) / 7
         guard let first = reader.readUInt8() else { return false }
