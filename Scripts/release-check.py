@@ -22,7 +22,7 @@ import time
 
 REPORT = ".build/release-check/report.md"
 # Pathspecs of the files that make up a release, and of those that its test tools are built from.
-RELEASED_FILES = [".", *(f":!{path}" for path in ("docs", "Tests", "bench", "findings", "*.md"))]
+RELEASED_FILES = [".", *(f":!{path}" for path in ("docs", "Tests", "bench", "*.md"))]
 TOOL_FILES = ["Tests/Simulation", "Tests/grepvine-sim", "bench/library"]
 WORK, CHECKED = pathlib.Path(".build/release-check"), pathlib.Path(".build/checked/release")
 SEED_PARTS, SEEDS_PER_PART, SCHEDULES = 5, 1000, 50_000
@@ -60,13 +60,14 @@ def marked_system_tests():
 
 def all_parts(commit):
     pytest_total = r"^\d+ (?:passed|failed)(?:, \d+ (?!deselected|warning)\w+)*"
+    # Each commit has seeds of its own, far above those that are used in development.
+    base = (int(commit[:5], 16) + 1000) * 100_000
     parts = {
-        "check": Part("make check", rf"(?<= s: )\d+ passed.*|{pytest_total}"),
+        "check": Part(f"TEST_SEED_OFFSET={base} make check",
+                      rf"(?<= s: )\d+ passed.*|{pytest_total}"),
         "model": Part("make model", r"^\d+ configurations.*"),
         "fuzz": Part("make fuzz", r"^\d+ targets.*"),
     }
-    # Each commit has seeds of its own, far above those that are used in development.
-    base = (int(commit[:5], 16) + 1000) * 100_000
     for index in range(SEED_PARTS):
         seeds = f"{base + index * SEEDS_PER_PART + 1}..{base + (index + 1) * SEEDS_PER_PART}"
         parts[f"seeds-{index + 1}"] = Part(

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import Grepvine
@@ -7,7 +8,7 @@ import Testing
 struct CallQueueTests {
     @Test("calls leave in order, whichever are removed in between", arguments: 1...20)
     func model(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         var queue = CallQueue()
         var expected: [(ticket: CallQueue.Ticket, call: PendingCall)] = []
         var tickets: [CallQueue.Ticket] = []

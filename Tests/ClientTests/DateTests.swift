@@ -1,5 +1,6 @@
 import Foundation
 import Grepvine
+import TestSupport
 import Testing
 
 @Suite("Dates in JSON values")
@@ -27,7 +28,7 @@ struct DateTests {
 
     @Test("a decoded date equals the original")
     func roundTrip() throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         var samples = [Date.distantPast, .distantFuture].map(\.timeIntervalSinceReferenceDate)
         for limit in [1e-20, 1, 1e3, 1e9, 6e10] {
             samples += (0..<200).map { _ in Double.random(in: -limit...limit, using: &random) }

@@ -60,7 +60,7 @@ struct LazyCoordinatorTests {
         "a lazy read takes the same steps as a read coordinator",
         arguments: [GrepvineConsistency.one, .quorum, .all])
     func reads(_ level: GrepvineConsistency) throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         for _ in 0..<3000 { try compareRead(at: level, using: &random) }
     }
 
@@ -117,7 +117,7 @@ struct LazyCoordinatorTests {
             .belowHorizon(Self.new.clock, wasNeverHeld: true), .notOwner(epoch: 2), .overloaded,
             .promised, .acceptedWhileLocked, .refused(.clockSkew), .unreachable, .lost,
         ]
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         for _ in 0..<2000 {
             let owners = Self.owners(using: &random)
             var lazy = LazyWriteCoordinator(owners: owners, level: level, version: Self.old)

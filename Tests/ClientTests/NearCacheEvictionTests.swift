@@ -23,7 +23,7 @@ struct NearCacheEvictionTests {
             }
             let policy = GrepvineComputePolicy(tags: ["prices"])
             let runs = Atomic(0)
-            var random = SeededGenerator(seed: 1)
+            var random = SeededGenerator(testSeed: 1)
             let noise = (0..<257 * 4096).map { _ in UInt8.random(in: 0...255, using: &random) }
             // The other traffic turns the cache over several times.
             for round in 0..<50 {

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import Grepvine
@@ -30,7 +31,7 @@ struct TagHeaderTests {
 
     @Test("any value and any names come back as they were, also if they imitate a header")
     func roundTrip() {
-        var random = SeededGenerator(seed: 136)
+        var random = SeededGenerator(testSeed: 136)
         let pieces = [
             "{", "}", "\"", "\\", "\\t", "\n", " ", ",", "é", "\0", "<#>", "\"<#>", Self.member,
             "{" + Self.member, "\"$grepvine:\":", "\\u0041",

@@ -70,7 +70,7 @@ extension ClusterTests {
                 // On long random lines this pattern has too many states for a DFA, so the scan
                 // lasts long enough to be observed. A negated class gets no prefilter.
                 let pattern = "[a-m].{900}[^a-m]{40}"
-                var random = SeededGenerator(seed: 1)
+                var random = SeededGenerator(testSeed: 1)
                 let letters = (0..<60_000).map { _ in UInt8.random(in: 97...122, using: &random) }
                 let text = String(repeating: String(decoding: letters, as: UTF8.self), count: 10)
                 for key in 0..<45 {

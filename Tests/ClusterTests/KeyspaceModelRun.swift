@@ -1,5 +1,6 @@
 import Grepvine
 import GrepvineDistCore
+import TestSupport
 
 /// A type of value that holds a number. Each has its own stored form of tags.
 protocol KeyspaceValue: Codable, Sendable {
@@ -61,7 +62,7 @@ struct KeyspaceModelRun<Value: KeyspaceValue> {
         self.client = client
         self.clock = clock
         self.name = "\(name)-\(Value.self)-\(seed)"
-        random = SeededGenerator(seed: seed)
+        random = SeededGenerator(testSeed: seed)
     }
 
     /// Makes some calls. After an error of the client, the model no longer applies.

@@ -128,7 +128,7 @@ extension ClusterTests {
                     start = .cursor(cursor)
                     break
                 }
-                var random = SeededGenerator(seed: 1)
+                var random = SeededGenerator(testSeed: 1)
                 let noise = (0..<257 * 4096).map { _ in UInt8.random(in: 0...255, using: &random) }
                 let product = Product(name: "\(noise.prefix(300))")
                 for id in 0..<100 { try await products.set(id, product) }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -16,7 +17,7 @@ private struct MovingKeys {
     private var copy: [GrepvineKey: [Int]] = [:]
 
     init(seed: UInt64, keys count: Int, elements total: Int, renames: Bool) {
-        random = SeededGenerator(seed: seed)
+        random = SeededGenerator(testSeed: seed)
         keys = (0..<count).map { GrepvineKey("k\($0)") }
         self.renames = renames
         for element in 0..<total { elements[keys[element % (count - 1)], default: []] += [element] }

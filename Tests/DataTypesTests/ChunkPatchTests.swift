@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -9,7 +10,7 @@ struct ChunkPatchTests {
 
     @Test("a decoded patch gives the edited text, and finds its lines", arguments: 1...5)
     func randomEdits(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededGenerator(testSeed: UInt64(seed))
         let chunk = Array((0..<20).map { "n\($0)\tstored\n" }.joined().utf8)
         var text = chunk
         var patch = try #require(ChunkPatch([]))

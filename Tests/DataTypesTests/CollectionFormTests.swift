@@ -176,7 +176,7 @@ struct CollectionFormTests {
         arguments: [("hset", 1), ("sadd", 1), ("zadd", 3)])
     func writtenBytes(_ name: String, chunksChanged: Int) {
         var keyspace = Keyspace(chunkSize: ChunkedWrite.defaultChunkSize)
-        var random = SeededGenerator(seed: 7)
+        var random = SeededGenerator(testSeed: 7)
         func change(_ number: Int) -> [[UInt8]] {
             let value = "\(Int.random(in: 100_000..<200_000, using: &random))"
             let member = "member:\(100_000 + number)"
@@ -264,7 +264,7 @@ struct CollectionFormTests {
 
     @Test("the cells of a geospatial search contain every point of its shape", .long)
     func cells() throws {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededGenerator(testSeed: 3)
         for _ in 0..<20_000 {
             let longitude = Double.random(in: -180...180, using: &random)
             let latitude = Double.random(in: -85...85, using: &random)

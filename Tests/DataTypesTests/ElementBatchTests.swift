@@ -1,11 +1,12 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
 
 @Suite("Commands on many elements")
 struct ElementBatchTests {
-    private var random = SeededGenerator(seed: 11)
+    private var random = SeededGenerator(testSeed: 11)
 
     /// The chunk sizes at which a collection is always small, and at which it has many chunks.
     private static let chunkSizes = [1 << 20, 128]

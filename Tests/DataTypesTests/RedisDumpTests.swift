@@ -138,7 +138,7 @@ struct RedisDumpTests {
 
     @Test("a bad checksum or oversized value is rejected, and corrupt content never crashes", .long)
     func corruption() {
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         for (dump, _) in Self.dumps {
             let content = Array(Self.bytes(dump).dropLast(10))
             for count in 1..<content.count {

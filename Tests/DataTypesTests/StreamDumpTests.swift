@@ -73,7 +73,7 @@ struct StreamDumpTests {
         }
         let content = Array(RedisDumpTests.bytes(payload).dropLast(10))
         #expect((1..<content.count).allSatisfy { decode(Array(content.prefix($0))) == nil })
-        var generator = SeededGenerator(seed: 5)
+        var generator = SeededGenerator(testSeed: 5)
         for _ in 0..<1_000 {
             var changed = content
             changed[Int.random(in: 1..<content.count, using: &generator)] = UInt8.random(

@@ -21,7 +21,7 @@ struct ByteDeltaTests {
 
     @Test("a delta restores any bytes from any base", .long, arguments: [2, 3, 12] as [UInt8])
     func roundTrip(alphabet: UInt8) throws {
-        var random = SeededGenerator(seed: UInt64(alphabet))
+        var random = SeededGenerator(testSeed: UInt64(alphabet))
         func bytes(atMost count: Int) -> [UInt8] {
             (0..<Int.random(in: 0...count, using: &random)).map { _ in
                 10 + UInt8.random(in: 0..<alphabet, using: &random)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 /// Checks coordinator invariants with random replica states and with reordered, duplicated, late
@@ -58,7 +59,7 @@ struct CoordinatorPropertyTests {
         "a write finishes exactly once, with an outcome that matches the replicas",
         arguments: 0..<400 as Range<UInt64>)
     func writes(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let count = Int.random(in: 1...5, using: &generator)
         let level =
             [GrepvineConsistency.one, .quorum, .all].randomElement(using: &generator) ?? .quorum
@@ -111,7 +112,7 @@ struct CoordinatorPropertyTests {
         "a QUORUM or ALL read never misses a version that a quorum held",
         arguments: 0..<600 as Range<UInt64>)
     func reads(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let count = Int.random(in: 1...5, using: &generator)
         let level =
             [GrepvineConsistency.one, .quorum, .all].randomElement(using: &generator) ?? .quorum

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Hedging (R3)")
@@ -10,7 +11,7 @@ struct HedgingTests {
             (2_000, 1_000), (2_000, 20_000), (100_000, 50_000),
         ])
     func tail(_ fastest: Int, _ width: Int) {
-        var generator = SeededGenerator(seed: UInt64(fastest + width))
+        var generator = SeededGenerator(testSeed: UInt64(fastest + width))
         var tail = TailLatencyEstimator()
         var beyond = 0
         for step in 0..<40_000 {

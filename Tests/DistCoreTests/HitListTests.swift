@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
@@ -59,7 +60,7 @@ struct HitListTests {
 
     @Test("keys compare as `GrepvineKey` does, at every length")
     func order() {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededGenerator(testSeed: 3)
         let keys = (0..<60).map { _ in
             let common = [UInt8](repeating: 7, count: Int.random(in: 1...18, using: &random))
             return GrepvineKey(

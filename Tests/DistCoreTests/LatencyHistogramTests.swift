@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
@@ -6,7 +7,7 @@ import Testing
 struct LatencyHistogramTests {
     @Test("histogram percentiles are accurate to 1% over eight orders of magnitude")
     func histogram() {
-        var generator = SeededGenerator(seed: 7)
+        var generator = SeededGenerator(testSeed: 7)
         var histogram = LatencyHistogram(.fine)
         var values: [Int64] = []
         for _ in 0..<20_000 {

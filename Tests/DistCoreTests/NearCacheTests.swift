@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
@@ -191,7 +192,7 @@ struct NearCacheTests {
     @Test("memory stays within the limit, and every hit is the value last stored")
     func limit() {
         var near = Fixture(maxBytes: 40_000)
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         var stored: [GrepvineKey: StoredEntry] = [:]
         var largest = 0
         var wrong = 0

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("The choice of a node for a client's call")
@@ -14,7 +15,7 @@ struct NodeCandidateTests {
 
     @Test("healthy owners come first, and any healthy node comes before a silent owner")
     func order() {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         var nodes = [
             Self.node(.backingOff(until: .distantFuture), isOwner: true),
             Self.node(.backingOff(until: .start)),

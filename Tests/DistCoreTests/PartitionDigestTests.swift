@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Partition digests")
@@ -22,7 +23,7 @@ struct PartitionDigestTests {
 
     @Test("a digest does not depend on insertion order", arguments: 0..<8 as Range<UInt64>)
     func orderIndependence(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let shuffled = Self.records.shuffled(using: &generator)
         #expect(Self.digest(shuffled) == Self.digest(Self.records))
     }

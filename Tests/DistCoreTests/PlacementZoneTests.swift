@@ -32,7 +32,7 @@ struct PlacementZoneTests {
         "replicas are spread over as many hosts and zones as possible", .long,
         arguments: 0..<25 as Range<UInt64>)
     func forming(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let count = Int.random(in: 1...100, using: &generator)
         let replicas = Int.random(in: 1...5, using: &generator)
         let members = Self.members(&generator, count: count)
@@ -43,7 +43,7 @@ struct PlacementZoneTests {
         "replicas stay spread over hosts and zones as members join and leave", .long,
         arguments: 0..<12 as Range<UInt64>)
     func changing(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let all = Self.members(&generator, count: 40)
         var topology = initialTopology(Array(all.prefix(6)))
         for _ in 0..<6 {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Slot index")
@@ -7,7 +8,7 @@ struct SlotIndexTests {
     func model() {
         var index = SlotIndex()
         var model = [UInt64: Int]()
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         for _ in 0..<20_000 {
             let key = generator.next() % 300
             #expect(index.slot(of: key) == model[key])

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Hash slots")
@@ -40,7 +41,7 @@ struct SlotTests {
     @Test(
         "slots match a bitwise CRC16 for every key length", arguments: 0..<20 as Range<UInt64>)
     func reference(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         for length in 0..<70 {
             let bytes = (0..<length).map { _ in
                 UInt8.random(in: 0...127, using: &generator) & ~2 | 0x80

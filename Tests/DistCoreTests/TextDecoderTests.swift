@@ -18,7 +18,7 @@ struct TextDecoderTests {
 
     @Test("a text is the same however its bytes are divided", arguments: ByteOrderMark.allCases)
     func anyDivision(_ mark: ByteOrderMark) throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let characters = ["a", "é", "日", "😀", "\r\n", "\u{feff}", "\u{a0d}"]
         for length in 0..<100 {
             let text = (0..<length).map { _ in characters.randomElement(using: &random)! }.joined()

@@ -109,7 +109,7 @@ struct MessageTests {
         "decoders survive random and corrupt input, and re-encoding is idempotent", .long,
         arguments: MessageKind.all)
     func noise(_ kind: MessageKind) {
-        var generator = SeededGenerator(seed: 7)
+        var generator = SeededGenerator(testSeed: 7)
         for _ in 0..<Self.rounds {
             let bytes = Self.hostile(kind, &generator)
             guard let reencoded = Self.withExactCopy(bytes[...], kind.recode) else { continue }
@@ -199,7 +199,7 @@ struct MessageTests {
         let test = TestNode()
         let client = TestRedisClient(test)
         #expect(try client.value("SET k v") == .simple("OK"))
-        var generator = SeededGenerator(seed: 8)
+        var generator = SeededGenerator(testSeed: 8)
         for round in 0..<4000 {
             let kind = MessageKind.all[round % MessageKind.all.count]
             var bytes = kind.samples[round / 7 % kind.samples.count]

@@ -284,7 +284,7 @@ struct ClusterViewTests {
 struct ScanCursorTests {
     @Test("a cursor fits in a double and decodes to its position or one slightly before")
     func numbers() throws {
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         let owner = NodeID(high: 4, low: 4)
         for _ in 0..<2000 {
             let hash = generator.next()

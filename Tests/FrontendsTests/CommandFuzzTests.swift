@@ -23,7 +23,7 @@ struct CommandFuzzTests {
     @Test(
         "commands reply without crashing in any database", arguments: 1...4 as ClosedRange<UInt64>)
     func randomArguments(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let test = TestNode()
         var client = TestRedisClient(test, id: 10)
         let known = RESPCommandSpec.table.filter { !["quit", "reset", "select"].contains($0.name) }
@@ -60,7 +60,7 @@ struct CommandFuzzTests {
         "a node survives sequences that cross data types with extreme numbers",
         arguments: CommandSequence.Mode.allCases)
     func extremeSequences(mode: CommandSequence.Mode) {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let test = TestNode { $0.limits.chunkSize = CommandSequence.chunkSize }
         let inputs = CommandSequence.ordinaryInputs
         for round in 0..<4 * inputs.count {

@@ -11,7 +11,7 @@ import Testing
 struct PartitionSetTests {
     @Test("PartitionSet behaves like Set and lists its elements in ascending order")
     func model() {
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         var set = PartitionSet()
         var model: Set<UInt16> = []
         for _ in 0..<3000 {
@@ -43,7 +43,7 @@ struct PartitionSetTests {
 struct TimerWheelTests {
     @Test("each timer fires exactly once, never early and at most two ticks late", .long)
     func due() {
-        var generator = SeededGenerator(seed: 2)
+        var generator = SeededGenerator(testSeed: 2)
         let start = Instant(nanoseconds: 123_456_789)
         var now = start
         var deadlines = TimerWheel<Int>(startingAt: now)
@@ -113,7 +113,7 @@ struct RedisGlobTests {
 
     @Test("* and ? agree with a brute-force matcher")
     func reference() {
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         func word(_ alphabet: String, _ maxLength: Int) -> [UInt8] {
             let letters = Array(alphabet.utf8)
             return (0..<Int(generator.next() % UInt64(maxLength + 1))).map { _ in
@@ -180,7 +180,7 @@ struct RedisGlobTests {
 struct ReplyQueueTests {
     @Test("replies are sent in command order, whatever order the results arrive in")
     func order() {
-        var generator = SeededGenerator(seed: 4)
+        var generator = SeededGenerator(testSeed: 4)
         var queue = ReplyQueue()
         /// The parts that have no result yet.
         var open: [UInt64] = []

@@ -187,7 +187,7 @@ struct CodecTests {
 
     @Test("fuzzed datagrams with valid checksums cause no crash or unbounded growth", .long)
     func fuzz() {
-        var generator = SeededGenerator(seed: 99)
+        var generator = SeededGenerator(testSeed: 99)
         let node = Self.node()
         var now = Instant.start
         var effects: [GossipEffect] = []
@@ -237,7 +237,7 @@ struct CodecTests {
 
     @Test("fuzzed stream messages cause no crash or unbounded growth", .long)
     func streamFuzz() {
-        var generator = SeededGenerator(seed: 7)
+        var generator = SeededGenerator(testSeed: 7)
         let node = Self.node()
         var now = Instant.start
         var effects: [GossipEffect] = []

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 @Suite("Encrypted datagrams and replay protection")
@@ -68,7 +69,7 @@ struct EncryptionTests {
 
     @Test("a replay window accepts each nonce once, in any order within its size (S6)")
     func window() {
-        var generator = SeededGenerator(seed: 5)
+        var generator = SeededGenerator(testSeed: 5)
         for _ in 0..<20 {
             let base = UInt128(generator.next()) << 31
             var window = ReplayWindow(bootEpoch: 3, first: GossipNonce(base))

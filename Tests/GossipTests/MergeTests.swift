@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineGossip
@@ -47,7 +48,7 @@ struct MergeTests {
     /// declare it dead.
     @Test("updates merge to the same state in every order of arrival", arguments: 0..<200)
     func everyOrder(_ seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         // Each boot has its own metadata. Every state appears once with metadata and once without.
         let updates = Self.ascending.flatMap { state in
             [Self.update(state), Self.update(state, metadata: 1 + state.incarnation)]

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineGossip
@@ -136,7 +137,7 @@ struct SuspicionTests {
 
     @Test("backoff doubles up to its limit, and jitter shortens it by at most a quarter")
     func backoff() {
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         var backoff = RetrySchedule(next: .start, delay: .seconds(1))
         for expected in [1, 2, 4, 8, 16, 30, 30, 30] {
             backoff.advance(from: .start, upTo: .seconds(30), &generator)

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 
 /// A single-threaded simulation of gossip members, with virtual time and a network that drops,
 /// delays, duplicates and reorders datagrams. Runs are deterministic, so a failing seed can be
@@ -54,7 +55,7 @@ struct TestNetwork {
     let configuration: GossipConfiguration
 
     init(seed: UInt64, configuration: GossipConfiguration = .lan) {
-        generator = SeededGenerator(seed: seed)
+        generator = SeededGenerator(testSeed: seed)
         self.configuration = configuration
     }
 

@@ -172,7 +172,7 @@ struct CachedObjectTests {
 
     @Test("a pattern finds the strings of Kryo, and counts the other binary values")
     func unknownFormats() throws {
-        var random = SeededGenerator(seed: 101)
+        var random = SeededGenerator(testSeed: 101)
         let noise = [1] + (0..<3000).map { _ in UInt8.random(in: 0x80...0xff, using: &random) }
         let fixture = Self.fixture(
             [
@@ -246,7 +246,7 @@ extension CachedObjectTests {
 
     @Test("marked text has the hits of the same text without a mark", arguments: 0..<3)
     func markedText(seed: UInt64) throws {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let words = ["# note ", "order 7 ", "Zoë ", "𝄞 ", "\n", "\r\n", "иголка "]
         let text =
             "# order\n" + (0..<200).map { _ in words.randomElement(using: &random)! }.joined()

@@ -81,7 +81,7 @@ struct ChangeMatchTests {
         "for every option, also when searches are interrupted and followers leave", .long,
         arguments: [(1, 0), (2, 0), (3, 400), (4, 20_000)] as [(UInt64, Int)])
     func differential(_ seed: UInt64, _ clockStep: Int) throws {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let fixture = ChangeMatchFixture()
         fixture.clockStep = .microseconds(clockStep)
         let keys = Self.fill(fixture, &random)

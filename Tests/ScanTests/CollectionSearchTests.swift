@@ -149,7 +149,7 @@ struct CollectionSearchTests {
     func equalsString(_ type: String) throws {
         let fixture = Self.fixture(Self.store(Self.filler(150), as: type))
         let (text, root) = try Self.text(in: fixture)
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         for round in 0..<60 {
             var query = GrepQuery(["number 7", "r 1.5 ", "[38] o", "absent", "^"][round % 5])
             query.output =

@@ -62,7 +62,7 @@ struct DecodingTests {
         "encoded values give the hits of the same values stored plainly", .long,
         arguments: ValueEncoding.allCases)
     func equalsPlain(_ encoding: ValueEncoding) throws {
-        var random = SeededGenerator(seed: 54)
+        var random = SeededGenerator(testSeed: 54)
         let documents = Self.documents(20, &random)
         let plain = Self.fixture(documents.map { Array($0.utf8) })
         let encoded = Self.fixture(documents.map(encoding.encode))
@@ -150,7 +150,7 @@ struct DecodingTests {
 
     @Test("a long stream that breaks off is searched, whatever its offset and its alphabet")
     func lateStream() throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let text =
             Array(Self.letter.utf8)
             + (0..<4000).map { _ in UInt8.random(in: 128...255, using: &random) }
@@ -261,7 +261,7 @@ struct DecodingTests {
 
     @Test("a million random values and tokens are all readable", .long)
     func chance() {
-        var random = SeededGenerator(seed: 54)
+        var random = SeededGenerator(testSeed: 54)
         var pool = [UInt64](repeating: 0, count: 1 << 17)
         var failures = 0
         for _ in 0..<125 {

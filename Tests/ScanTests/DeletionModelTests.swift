@@ -285,7 +285,7 @@ private final class DeletionModel {
 
     init(seed: UInt64) throws {
         node = try DeletingNode()
-        random = SeededGenerator(seed: seed)
+        random = SeededGenerator(testSeed: seed)
         for _ in 0..<160 { try add(newDocument()) }
     }
 

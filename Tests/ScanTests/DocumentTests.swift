@@ -140,7 +140,7 @@ struct DocumentTests {
 
     @Test("a condition and its negation divide the documents, and count the other values")
     func negation() throws {
-        var random = SeededGenerator(seed: 76)
+        var random = SeededGenerator(testSeed: 76)
         let (fixture, keys) = Self.fixture()
         for _ in 0..<12 {
             let path = Self.condition(depth: 2, &random).path
@@ -154,7 +154,7 @@ struct DocumentTests {
 
     @Test("every form of a record gives the same answer, with and without the index")
     func forms() throws {
-        var random = SeededGenerator(seed: 77)
+        var random = SeededGenerator(testSeed: 77)
         let (fixture, keys) = Self.fixture()
         for _ in 0..<24 {
             let (path, holds) = Self.condition(depth: 2, &random)

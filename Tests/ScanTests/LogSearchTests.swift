@@ -11,7 +11,7 @@ struct LogSearchTests {
     /// Stores about 1 MB of records, so that a search adapts, sweeps and fills its DFA's lanes.
     private static func fixture() -> SearchFixture {
         let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192)
-        var random = SeededGenerator(seed: 83)
+        var random = SeededGenerator(testSeed: 83)
         let words = "INFO user sum issue 10.0.0.7 a@b.org ſu 4711 from disk".split(separator: " ")
         let rare = ["su", "WARN", #"\nsu"#, #"s\u0075"#, #"\"su\""#, "\n", "\nWARN\n", "٣٣٣٣"]
         for number in 0..<6000 {

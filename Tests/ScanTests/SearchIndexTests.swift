@@ -63,7 +63,7 @@ struct SearchIndexTests {
         "results match under writes and deletes before, during and after indexing",
         arguments: 1...4 as ClosedRange)
     func underWrites(seed: UInt64) throws {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let fixture = SearchFixture(blockSize: seed % 2 == 0 ? 256 : 2048, seed: seed)
         var skipped: UInt64 = 0
         for _ in 0..<Self.rounds {
@@ -110,7 +110,7 @@ struct SearchIndexTests {
 
     @Test("a search covers only the requested partitions and the keys after its cursor")
     func parts() throws {
-        var random = SeededGenerator(seed: 77)
+        var random = SeededGenerator(testSeed: 77)
         let fixture = SearchFixture()
         for number in 0..<400 { fixture.set(GrepvineKey("key\(number)"), Self.value(&random)) }
         fixture.indexAll()

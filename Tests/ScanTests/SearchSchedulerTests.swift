@@ -76,7 +76,7 @@ struct SearchSchedulerTests {
 
     @Test("identical searches scan once, and each gets all hits in order at its own pace (G3)")
     func many() throws {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededGenerator(testSeed: 3)
         var scheduler = SearchScheduler()
         var outcome = Outcome()
         let ids = Array(1...150 as ClosedRange<UInt64>)

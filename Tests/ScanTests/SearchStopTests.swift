@@ -11,7 +11,7 @@ import Testing
 struct SearchStopTests {
     private static let snapshot: [SegmentSnapshot] = {
         let fixture = SearchFixture(segmentSize: 4 << 20, blockSize: 8192)
-        var random = SeededGenerator(seed: 8)
+        var random = SeededGenerator(testSeed: 8)
         let letters = Array("abcdefghijklmnopqrstuvwxyz  ".utf8)
         for (key, size) in [("a", 100), ("b", 120_000)] {
             let text = (0..<size).map { _ in letters.randomElement(using: &random) ?? 97 }

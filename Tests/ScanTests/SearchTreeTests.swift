@@ -71,7 +71,7 @@ struct SearchTreeTests {
 
     @Test("keys, counts and lines are the same with and without an index")
     func same() throws {
-        var random = SeededGenerator(seed: 4)
+        var random = SeededGenerator(testSeed: 4)
         let documents = Self.documents()
         let isLarge = documents.reduce(0) { $0 + $1.1.count } > 64 << 20
         let fixture = SearchFixture(segmentSize: isLarge ? 32 << 20 : 1 << 17, blockSize: 8192)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 
 @testable import GrepvineSearch
 
@@ -33,7 +34,7 @@ enum Corpus {
     ]
 
     private static var generated: [UInt8] {
-        var random = SeededGenerator(seed: 11)
+        var random = SeededGenerator(testSeed: 11)
         let words = [
             "alpha", "Beta", "foo", "é", "x1", "42", "555-0199", "\t", "Ω", "out of memory",
         ]

@@ -19,7 +19,7 @@ struct EscapeTests {
         var query = GrepQuery(pattern)
         query.output = .keys
         var matcher = try LineMatcher(query)
-        var random = SeededGenerator(seed: 83)
+        var random = SeededGenerator(testSeed: 83)
         var reference = BacktrackingMatcher(try GlushkovNFA(PatternParser.syntax(of: query)))
         for _ in 0..<1500 {
             let count = Int.random(in: 1...14, using: &random)

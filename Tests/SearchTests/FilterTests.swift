@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -81,7 +82,7 @@ struct FilterTests {
 
     @Test("corrupt JSON neither matches nor crashes", arguments: 0..<4)
     func corruptJSON(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededGenerator(testSeed: UInt64(seed))
         let path = try JSONFilter("$..name == 'x'")
         for _ in 0..<300 {
             var bytes = Array(Self.document.utf8)

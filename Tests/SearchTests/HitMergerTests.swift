@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -85,7 +86,7 @@ struct HitMergerTests {
 
     @Test("batches of any size give the sorted union (G1)", arguments: 0..<20)
     func anyBatches(seed: Int) {
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededGenerator(testSeed: UInt64(seed))
         let count = Int.random(in: 1...5, using: &random)
         var streams = (0..<count).map { _ in
             let keys = (0..<40).map { _ in Int.random(in: 100..<200, using: &random) }

@@ -52,7 +52,7 @@ struct HostilePatternTests {
 
     @Test("matching work is linear in the text length for any pattern", arguments: heavy.indices)
     func linear(index: Int) throws {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededGenerator(testSeed: 5)
         let letters = Array("aaaabcdefghijklmnopqrstuvwxyz    =-\n".utf8)
         let text = (0..<40_000).map { _ in letters.randomElement(using: &random) ?? 97 }
         let lines = text.split(separator: 10).joined(separator: Array(" ".utf8))
@@ -74,7 +74,7 @@ struct HostilePatternTests {
 
     @Test("a pattern with too many DFA states falls back to the NFA with the same results")
     func fallback() throws {
-        var random = SeededGenerator(seed: 9)
+        var random = SeededGenerator(testSeed: 9)
         let letters = Array("abcrst".utf8)
         let document: [UInt8] = (0..<60_000).map { index in
             switch index % 503 {
@@ -136,7 +136,7 @@ struct HostilePatternTests {
         arguments: ["counts", "lines", "matches"],
         ["(x?y?z?){80}[0-9]|[a-q].{200}[0-9]", ".*z|a", "[a-q][^u-z]{13}x", "\\w+\\d"])
     func stops(output: String, pattern: String) throws {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededGenerator(testSeed: 3)
         let letters = Array("abcdefghijklmnopqrstuvwxyz  \n".utf8)
         let text = (0..<1 << 20).map { _ in letters.randomElement(using: &random) ?? 97 }
         var query = GrepQuery(pattern)

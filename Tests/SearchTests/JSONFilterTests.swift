@@ -86,7 +86,7 @@ struct JSONFilterTests {
         "a filter agrees with a tree, and accepts no document without its required strings", .long,
         arguments: 0..<4)
     func agreesWithTree(seed: UInt64) throws {
-        var generator = Generator(random: SeededGenerator(seed: seed))
+        var generator = Generator(random: SeededGenerator(testSeed: seed))
         let documents = (0..<100).map { _ in generator.document() }
         let trees = documents.map(JSONTree.init)
         var sample = ByteSample()
@@ -128,7 +128,7 @@ struct JSONFilterTests {
 
     @Test("counts select the same values with and without the fast path")
     func extractorAgrees() throws {
-        var generator = Generator(random: SeededGenerator(seed: 7))
+        var generator = Generator(random: SeededGenerator(testSeed: 7))
         let documents = (0..<50).map { _ in generator.document() }
         var total = 0
         for _ in 0..<60 {
@@ -222,7 +222,7 @@ struct JSONFilterTests {
 
     @Test("a decimal number equals itself")
     func decimals() throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         for _ in 0..<2000 {
             let whole = random.next() >> UInt64.random(in: 20...63, using: &random)
             let text = "-\(whole).\(random.next() >> UInt64.random(in: 20...63, using: &random))"

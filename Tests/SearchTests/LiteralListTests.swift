@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -9,7 +10,7 @@ struct LiteralListTests {
 
     @Test("a long list finds the lines and ranges that its short form finds", arguments: 0..<24)
     func agreesWithAutomaton(variant: Int) throws {
-        var random = SeededGenerator(seed: UInt64(variant))
+        var random = SeededGenerator(testSeed: UInt64(variant))
         let words = ["ab", "abk", "k-é", "k-", "éa", "b b", "ababababk"].shuffled(using: &random)
         var matchers = try [words, words + Self.filler].map {
             let pattern = $0.joined(separator: "|")

@@ -19,7 +19,7 @@ struct PrefilterTests {
 
     @Test("a scan finds the same offset as a comparison at every offset", .long, arguments: 0..<4)
     func agreesWithComparison(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         func number(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &random) }
         func letters(_ count: Int) -> [UInt8] {
             (0..<count).map { _ in [97, 98, 65][number(0...2)] }
@@ -96,7 +96,7 @@ struct PrefilterTests {
         "alternatives are found at every length and alignment, up to an unreadable page",
         arguments: [1, 2, 3, 7, 8, 9, 17, 40, 64])
     func alternatives(count: Int) throws {
-        var random = SeededGenerator(seed: UInt64(count))
+        var random = SeededGenerator(testSeed: UInt64(count))
         var literals = [[ByteSet]]()
         var text = [UInt8]()
         for index in 0..<count {

@@ -10,7 +10,7 @@ import Testing
 struct RandomPatternTests {
     @Test("the DFA, NFA simulation, prefilter and lanes agree on random patterns", arguments: 0..<8)
     func enginesAgree(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed) &* 7919 &+ 1)
+        var random = SeededGenerator(testSeed: UInt64(seed) &* 7919 &+ 1)
         for _ in 0..<30 {
             let pattern = RandomPattern.make(&random)
             let documents = (0..<3).map { _ in RandomPattern.document(&random, length: 300) }
@@ -39,7 +39,7 @@ struct RandomPatternTests {
 
     @Test("match ranges equal those of a backtracking engine", arguments: 0..<8)
     func matchesAgree(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed) &* 613 &+ 5)
+        var random = SeededGenerator(testSeed: UInt64(seed) &* 613 &+ 5)
         for _ in 0..<25 {
             let pattern = RandomPattern.make(&random)
             let automaton = try GlushkovNFA(try PatternParser.syntax(of: GrepQuery(pattern)))
@@ -57,7 +57,7 @@ struct RandomPatternTests {
         "random patterns match the same lines as in ripgrep",
         .enabled(if: RipgrepOracle.isInstalled, "ripgrep is not installed"), arguments: 0..<4)
     func ripgrepAgrees(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed) &* 104_729 &+ 3)
+        var random = SeededGenerator(testSeed: UInt64(seed) &* 104_729 &+ 3)
         let documents = (0..<12).map { _ in RandomPattern.document(&random, length: 400) }
         let oracle = try RipgrepOracle(documents)
         var compared = 0

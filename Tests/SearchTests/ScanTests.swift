@@ -82,7 +82,7 @@ struct ScanTests {
             "e", "", "^$", "(a|b)*c.d", "[0-9]{3}-[0-9]{4}", "[a-q][^u-z]{13}x",
         ])
     func largeDocuments(_ pattern: String) throws {
-        var random = SeededGenerator(seed: 21)
+        var random = SeededGenerator(testSeed: 21)
         let words = ["foo", "Bar", "abc12d", "555-0199", "running", "é", "", "xx", "7", "c2d", "e"]
         var text: [UInt8] = []
         while text.count < 100_000 {
@@ -121,7 +121,7 @@ struct ScanTests {
 
     @Test("flushing the DFA cache during a multi-lane scan loses no match")
     func flushes() throws {
-        var random = SeededGenerator(seed: 4)
+        var random = SeededGenerator(testSeed: 4)
         let letters = Array("abcdefgh \n".utf8)
         let text = (0..<150_000).map { _ in letters.randomElement(using: &random) ?? 97 }
         let query = GrepQuery("[a-d][^h]{9}[e-h][a-d]{3}")

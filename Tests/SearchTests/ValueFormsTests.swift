@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -14,7 +15,7 @@ struct ValueFormsTests {
 
     @Test("the single pass over text gives the result of the full probe")
     func text() {
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         var seen: Set<ValueForms?> = []
         for _ in 0..<5000 {
             let count = Int.random(in: 1...3, using: &generator)

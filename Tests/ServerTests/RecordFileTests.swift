@@ -88,7 +88,7 @@ struct RecordFileTests {
             _ = try writer.finish(began: GrepvineTime(milliseconds: 12), missing: 0)
             let path = directory + "/new/records/0000000001.records"
             let original = try Data(contentsOf: URL(fileURLWithPath: path))
-            var random = SeededGenerator(seed: 4)
+            var random = SeededGenerator(testSeed: 4)
             for round in 0..<300 {
                 var bytes = original
                 for _ in 0..<3 {

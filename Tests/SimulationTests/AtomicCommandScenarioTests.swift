@@ -106,7 +106,7 @@ struct AtomicCommandScenarioTests {
         "atomic commands stay linearizable while owners pause briefly (C1, C6)", arguments: 0..<200)
     func busyOwners(seed: Int) throws {
         let scenario = try KeyScenario(.scripted(nodes: 4))
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededGenerator(testSeed: UInt64(seed))
         var number: UInt8 = 0
         var paused: (machine: Int, until: Int)?
         var next = Int.random(in: 5..<60, using: &random)

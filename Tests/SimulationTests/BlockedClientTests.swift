@@ -102,7 +102,7 @@ struct BlockedClientTests {
         let value = String(repeating: "v", count: 2000)
         client.call(["XGROUP CREATE s g 0 MKSTREAM", "XADD s * f v"])
         client.call((0..<3).map { "RPUSH q \($0)\(value)" })
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         var count = 0
         for size in [20_000, 500, 10] {
             var replies: [String] = []

@@ -148,7 +148,7 @@ struct DisposableScenarioTests {
         let epoch = simulator.machines[0].process?.node.context.epoch
         simulator.fill()
         simulator.cutAllLinks()
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let pairs = (0..<6).flatMap { one in (0..<one).map { (one, $0) } }
         for (one, other) in pairs.shuffled(using: &random) {
             simulator.apply(.unblock([(one, other), (other, one)]))

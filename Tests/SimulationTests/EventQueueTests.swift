@@ -8,7 +8,7 @@ import Testing
 struct EventQueueTests {
     @Test("events are ordered by time, and ties by insertion order")
     func order() {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededGenerator(testSeed: 3)
         var queue = EventQueue<Int>()
         var expected: [(time: Int64, event: Int)] = []
         for event in 0..<2000 {

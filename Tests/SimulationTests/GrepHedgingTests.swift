@@ -41,7 +41,7 @@ struct GrepHedgingTests {
         arguments: [2, 4] as [UInt64])
     func races(seed: UInt64) throws {
         // Seeds equal to 3 modulo 4 enable eviction, which would remove documents.
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let (cluster, lines) = try Self.cluster(seed: seed)
         var completeCount = 0
         for round in 0..<16 {

@@ -33,7 +33,7 @@ struct GrepPagesTests {
         "the concatenated pages equal the unpaginated result (G1)",
         arguments: 1...2 as ClosedRange<UInt64>)
     func joined(seed: UInt64) throws {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let cluster = try SimulatedGrepCluster(seed: seed, Self.documents(&random))
         var pages = 0
         for _ in 0..<3 {

@@ -12,7 +12,7 @@ struct PowerFailureScenarioTests {
         var options = SimulationOptions()
         options.plantedBug = bug
         let simulator = Simulator(.scripted(nodes: nodes), options: options)
-        simulator.random = SeededGenerator(seed: seed)
+        simulator.random = SeededGenerator(testSeed: seed)
         for machine in simulator.machines {
             machine.hasDisk = true
             machine.wal = SimulatedDisk(isSynced: false)

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Change journal")
@@ -31,7 +32,7 @@ struct ChangeJournalTests {
         "the entries and the index agree with a model while blocks are reused",
         arguments: [256, 4096, 30_000])
     func model(limit: Int) {
-        var generator = SeededGenerator(seed: UInt64(limit))
+        var generator = SeededGenerator(testSeed: UInt64(limit))
         let journal = ChangeJournal(memoryLimit: limit, now: GrepvineTime(milliseconds: 0))
         var model: [Change] = []
         let keys = (0..<40).map { [UInt8](repeating: $0, count: $0 == 7 ? 2500 : 1 + Int($0)) }

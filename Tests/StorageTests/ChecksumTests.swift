@@ -1,12 +1,13 @@
 import CPOSIX
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("CRC32C")
 struct ChecksumTests {
     @Test("the checksum equals a bit-by-bit reference for every input length")
     func lengths() {
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         let bytes = (0..<2500).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
         var crc = UInt32.max
         var wrong: [Int] = []

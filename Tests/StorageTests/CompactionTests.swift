@@ -15,7 +15,7 @@ struct CompactionTests {
         let segmentSize = 64 << 10
         let store = TestStore(segmentSize: segmentSize, pageLines: 32)
         let keys = (0..<2000).map { GrepvineKey("key-\($0)") }
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         for step in 0..<50 * keys.count {
             let number = Int.random(in: 0..<keys.count, using: &generator)
             store.merge(

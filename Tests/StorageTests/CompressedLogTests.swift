@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -94,7 +95,7 @@ struct CompressedLogTests {
     @Test("spilled values stay compressed and readable")
     func spilled() {
         let test = TestStore.compressing(.whenScarce, limit: 1 << 20, log: log)
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         let large: [Record] = Record.documents(0..<2000).map { $0.addingNoise(400, &generator) }
         test.write(large)
         let stubs: [RecordView] = large.compactMap { test.store.find($0.key) }.filter(\.isStub)

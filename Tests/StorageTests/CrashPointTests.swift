@@ -96,7 +96,7 @@ struct CrashPointTests {
     ) -> (acknowledged: [Int: Int?], last: (key: Int, clock: Int?)?) {
         var store = store()
         store.persist(with: disk)
-        var generator = SeededGenerator(seed: 11)
+        var generator = SeededGenerator(testSeed: 11)
         var acknowledged: [Int: Int?] = [:]
         for clock in 1...600 {
             let number = Int.random(in: 0..<keys, using: &generator)

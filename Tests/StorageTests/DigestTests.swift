@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Partition digests of a store")
@@ -21,7 +22,7 @@ struct DigestTests {
         let first = TestStore(seed: 1)
         for record in Self.records { first.merge(record) }
         for seed in 2...5 as ClosedRange<UInt64> {
-            var generator = SeededGenerator(seed: seed)
+            var generator = SeededGenerator(testSeed: seed)
             let other = TestStore(seed: seed, segmentSize: 4096 << Int(seed), pageLines: Int(seed))
             for record in Self.records.shuffled(using: &generator) { other.merge(record) }
             for record in Self.records.prefix(100) { other.merge(record) }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -88,7 +89,7 @@ struct DurableLogTests {
 
     @Test("unsynced sectors that a power failure loses are no damage", arguments: 0..<50)
     func lostSectors(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededGenerator(testSeed: UInt64(seed))
         var bytes = Array(Self.records(60).dropFirst(seed % 10).joined())
         for start in stride(from: 0, to: bytes.count, by: 512) where Bool.random(using: &random) {
             for index in start..<min(start + 512, bytes.count) { bytes[index] = 0 }

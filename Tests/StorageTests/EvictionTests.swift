@@ -332,7 +332,7 @@ struct ZipfTrace {
             sum += 1 / Double(rank)
             sums.append(sum)
         }
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         keys = (0..<length).map { _ in
             let point = Double.random(in: 0..<sum, using: &generator)
             var low = 0

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -20,7 +21,7 @@ struct StoreFlushTests {
         arguments: [CompressionMode.off, .always], 1...4 as ClosedRange<UInt64>)
     func laterRecords(compression: CompressionMode, seed: UInt64) {
         let test = TestStore(compression: compression)
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         var newest: [GrepvineKey: Record] = [:]
         for step in 1...6000 as ClosedRange<UInt64> {
             let number = Int.random(in: 0..<2000, using: &generator)

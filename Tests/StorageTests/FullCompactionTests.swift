@@ -57,7 +57,7 @@ struct FullCompactionTests {
         "spilled records are rewritten within the memory limit, under writes", .long,
         arguments: [CompressionMode.off, .always])
     func spilled(mode: CompressionMode) {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let test = TestStore.compressing(mode, limit: 2 << 20, log: log)
         var records = Record.documents(0..<3000).map { $0.addingNoise(800, &random) }
         test.write(records)
@@ -76,7 +76,7 @@ struct FullCompactionTests {
         "a full store keeps its values and stays near its size", .long,
         arguments: [CompressionMode.off, .always])
     func fullMemory(mode: CompressionMode) {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let test = TestStore.compressing(mode, limit: 2 << 20)
         let records = Record.documents(0..<4000).map { $0.addingNoise(400, &random) }
             .filter { test.merge($0) == .accepted }

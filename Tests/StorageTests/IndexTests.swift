@@ -40,7 +40,7 @@ struct IndexTests {
                 #expect(keys[...number].allSatisfy { store.record($0) != nil })
             }
         }
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         let order = keys.shuffled(using: &generator)
         for (number, key) in order.enumerated() {
             #expect(store.remove(key, ifVersion: .at(1)))

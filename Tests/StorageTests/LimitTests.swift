@@ -37,7 +37,7 @@ struct LimitTests {
     func overwriting() {
         let store = TestStore(memoryLimit: Self.limit, pageLines: 32)
         let count = Self.fill(store)
-        var generator = SeededGenerator(seed: 2)
+        var generator = SeededGenerator(testSeed: 2)
         for step in 0..<20 * count {
             let number = Int.random(in: 0..<count, using: &generator)
             #expect(store.merge(Self.record(number, UInt64(step + 2))) == .accepted)

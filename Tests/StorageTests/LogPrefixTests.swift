@@ -16,7 +16,7 @@ struct LogPrefixTests {
         var checkpoint: (end: LogPosition, dead: [UInt64: DeadRecordBitmap])
 
         init(seed: Int) {
-            random = SeededGenerator(seed: UInt64(seed))
+            random = SeededGenerator(testSeed: UInt64(seed))
             checkpoint = (store.logEnd, [:])
             store.persist(with: self)
         }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -49,7 +50,7 @@ struct PersistenceTests {
 
     /// Writes, overwrites and deletes until several segments have been allocated and freed.
     private static func fill(_ store: inout RecordStore, _ log: InMemorySegmentLog) {
-        var generator = SeededGenerator(seed: 11)
+        var generator = SeededGenerator(testSeed: 11)
         for clock in 1...3_000 {
             let number = Int.random(in: 0..<200, using: &generator)
             let isDelete = clock.isMultiple(of: 7)
@@ -201,7 +202,7 @@ struct PersistenceTests {
 
     @Test("corruption is reported and loses only the affected record")
     func corruption() {
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         for _ in 0..<50 {
             let log = InMemorySegmentLog()
             var store = Self.store(log)

@@ -239,7 +239,7 @@ struct SpillTests {
 
     @Test("overwrites, deletes, expiry and compaction behave as in a memory-only store", .long)
     func same() {
-        var generator = SeededGenerator(seed: 7)
+        var generator = SeededGenerator(testSeed: 7)
         var cold = Self.store(FakeSegmentLog())
         var inMemory = RecordStore(configuration: StoreConfiguration(seed: 5))
         for clock in 1...30_000 {
@@ -326,7 +326,7 @@ struct SpillTests {
         var store = Self.store(FakeSegmentLog())
         let count = 4 * Self.limit / 1000
         for number in 0..<count { _ = Self.put(number, 1, Self.value(number, 1), in: &store) }
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         var corrupted: Set<Int> = []
         for number in 0..<40 {
             let key = Self.key(number)

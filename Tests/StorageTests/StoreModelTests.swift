@@ -45,7 +45,7 @@ struct StoreModelTests {
         "the store agrees with the model on random sequences of operations",
         arguments: 1...8 as ClosedRange<UInt64>)
     func random(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         // Odd seeds use a common hash tag, so that all keys share a partition. Every third seed
         // uses colliding hashes, so that pages overflow.
         let keys = (0..<400).map { GrepvineKey(seed % 2 == 1 ? "{tag}\($0)" : "key-\($0)") }

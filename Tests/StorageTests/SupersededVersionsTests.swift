@@ -38,7 +38,7 @@ struct SupersededVersionsTests {
     func burst() {
         var store = RecordStore(configuration: StoreConfiguration(seed: 5))
         store.enableVersionHistory(after: HybridTimestamp(rawValue: 10))
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let versions = (0..<2000).map { _ in Self.version(random.next()) }
         for version in versions { store.recordSuperseded(version) }
         #expect(versions.count { store.wasStored($0) != true } == 0)

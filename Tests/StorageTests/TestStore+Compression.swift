@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -77,7 +78,7 @@ extension Record {
 
     /// Returns values of about 1,000 bytes that shrink only with a dictionary for their topic.
     static func documents(_ numbers: Range<Int>, topic: UInt64 = 1, clock: UInt64 = 1) -> [Record] {
-        var generator = SeededGenerator(seed: topic)
+        var generator = SeededGenerator(testSeed: topic)
         let text = (0..<980).map { _ in UInt8.random(in: 97...122, using: &generator) }
         return numbers.map { number in
             Record(

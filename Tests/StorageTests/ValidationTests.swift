@@ -129,7 +129,7 @@ struct ValidationTests {
 
     @Test("random bytes are rejected", .long)
     func noise() {
-        var generator = SeededGenerator(seed: 11)
+        var generator = SeededGenerator(testSeed: 11)
         for _ in 0..<20_000 {
             let length = Int.random(in: 0..<120, using: &generator)
             let bytes = (0..<length).map { _ in

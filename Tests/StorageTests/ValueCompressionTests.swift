@@ -1,5 +1,6 @@
 import GrepvineCompression
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -92,7 +93,7 @@ struct ValueCompressionTests {
     /// Returns a store without a worker that has rejected a document, and the documents before it.
     private func fullStore(noise: Int) -> (TestStore, count: Int) {
         let test = TestStore.compressing(.whenScarce, limit: 1 << 20)
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         let accepted = Record.documents(0..<4000).prefix {
             test.merge($0.addingNoise(noise, &generator)) == .accepted
         }
@@ -105,7 +106,7 @@ struct ValueCompressionTests {
         arguments: [400, 800])
     func overwritesWhenFull(noise: Int) {
         let (test, count) = fullStore(noise: noise)
-        var generator = SeededGenerator(seed: 2)
+        var generator = SeededGenerator(testSeed: 2)
         let records = Record.documents(0..<count, clock: 2).map {
             $0.addingNoise(noise, &generator)
         }
@@ -116,7 +117,7 @@ struct ValueCompressionTests {
     @Test("overwrites with values that do not shrink stop below the memory limit")
     func incompressibleOverwrites() {
         let (test, count) = fullStore(noise: 400)
-        var generator = SeededGenerator(seed: 2)
+        var generator = SeededGenerator(testSeed: 2)
         let accepted = Record.documents(0..<count, clock: 2).count {
             let random = Record(key: $0.key, version: $0.version, value: [])
             return test.merge(random.addingNoise(1376, &generator)) == .accepted
@@ -127,7 +128,7 @@ struct ValueCompressionTests {
 
     @Test("random values stay as they are, and fill the store as they do without compression")
     func randomValues() {
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         let records: [Record] = (0..<500).map {
             Record(key: GrepvineKey("k\($0)"), version: .at(1), value: []).addingNoise(
                 2000, &generator)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineTransport
@@ -37,7 +38,7 @@ import Testing
 
     @Test("small and incompressible bodies are not compressed")
     func leftAlone() {
-        var generator = SeededGenerator(seed: 5)
+        var generator = SeededGenerator(testSeed: 5)
         #expect(compressed([UInt8](repeating: 0, count: 1023)) == nil)
         #expect(
             compressed((0..<5000).map { _ in UInt8.random(in: 0...255, using: &generator) }) == nil)

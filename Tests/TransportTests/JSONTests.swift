@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDocuments
@@ -78,7 +79,7 @@ struct JSONTests {
 
     @Test("strings round-trip through the writer and the decoder")
     func strings() throws {
-        var generator = SeededGenerator(seed: 12)
+        var generator = SeededGenerator(testSeed: 12)
         for _ in 0..<2000 {
             let scalars = (0..<Int(generator.next() % 12)).compactMap { _ in
                 Unicode.Scalar(UInt32(truncatingIfNeeded: generator.next() % 0x300))

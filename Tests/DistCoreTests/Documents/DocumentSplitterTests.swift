@@ -113,7 +113,7 @@ struct DocumentSplitterTests {
 
     @Test("repeated keys are counted exactly at first, and later in a sample of bounded size")
     func repeatedKeys() {
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         let hashes = (0..<5000).map { _ in generator.next() }
         var few = RepeatedKeyCounter(capacity: 100)
         for hash in Array(hashes[..<200]) + [hashes[0], hashes[199]] { few.add(hash) }
@@ -167,7 +167,7 @@ struct DocumentSplitterTests {
             #"{ "id" : -10 , "t" : [ true , false , [ 0 ] ] }"#,
         ]
         let alphabet = Array("{}[]\":,\\ \t\0ue.-01".utf8)
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(testSeed: 1)
         var accepted = 0
         for round in 0..<10_000 {
             var text = Array(samples[round % 2].utf8)

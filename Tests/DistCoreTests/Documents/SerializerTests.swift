@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
+import TestSupport
 import Testing
 
 @Suite("Serialised values as JSON")
@@ -133,7 +134,7 @@ struct SerializerTests {
 
     @Test("binary identifiers that start like MessagePack are not documents")
     func randomBytes() {
-        var generator = SeededGenerator(seed: 76)
+        var generator = SeededGenerator(testSeed: 76)
         for _ in 0..<5000 {
             var bytes = (0..<16).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
             bytes[0] = 0x80 | bytes[0] & 31
@@ -150,7 +151,7 @@ struct SerializerTests {
 
     @Test("a corrupt value is refused or becomes valid JSON")
     func mutations() throws {
-        var generator = SeededGenerator(seed: 76)
+        var generator = SeededGenerator(testSeed: 76)
         var documents = 0
         for original in try fixtures().map(\.bytes) + Self.headers.map({ latin1($0.0) }) {
             for _ in 0..<60 {

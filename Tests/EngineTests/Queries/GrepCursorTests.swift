@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineReplication
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineQueries
@@ -110,7 +111,7 @@ struct GrepCursorTests {
 
     @Test("random text is rejected as a cursor")
     func noise() {
-        var generator = SeededGenerator(seed: 5)
+        var generator = SeededGenerator(testSeed: 5)
         let sample = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
         for _ in 0..<5000 {
             var bytes = Array(sample.utf8)
@@ -137,7 +138,7 @@ struct GrepCursorTests {
         for text in ["A", "-_9", "-_8=", "+/8", "AAAAA", "é"] {
             #expect(Base64URL.decoded(text) == nil)
         }
-        var generator = SeededGenerator(seed: 6)
+        var generator = SeededGenerator(testSeed: 6)
         for count in 0..<200 {
             let bytes = (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
             #expect(Base64URL.decoded(Base64URL.encoded(bytes)) == bytes)

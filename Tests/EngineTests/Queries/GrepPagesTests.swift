@@ -44,7 +44,7 @@ struct GrepPagesTests {
         "the pages of a random query concatenate to the unpaged result (G1)",
         arguments: 1...6 as ClosedRange<UInt64>)
     func joined(seed: UInt64) throws {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let test = TestNode()
         let client = TestRedisClient(test)
         for number in 0..<40 {
@@ -77,7 +77,7 @@ struct GrepPagesTests {
 
     @Test("pages match the unpaged result for documents with NUL bytes")
     func binary() throws {
-        var random = SeededGenerator(seed: 9)
+        var random = SeededGenerator(testSeed: 9)
         let test = TestNode()
         let client = TestRedisClient(test)
         for number in 0..<40 {
@@ -94,7 +94,7 @@ struct GrepPagesTests {
 
     @Test("unchanged documents appear exactly once despite writes between pages")
     func underWrites() throws {
-        var random = SeededGenerator(seed: 4)
+        var random = SeededGenerator(testSeed: 4)
         let test = TestNode()
         let client = TestRedisClient(test)
         for number in 0..<60 {

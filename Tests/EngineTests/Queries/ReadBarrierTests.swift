@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -40,7 +41,7 @@ struct ReadBarrierTests {
         "every query reflects the writes and deletes that any two owners have",
         arguments: ["DBSIZE", "KEYS", "SCAN", "count", "grep"], [nil, 1] as [Int?])
     func randomHistories(query: String, silent: Int?) {
-        var random = SeededGenerator(seed: UInt64(query.utf8.count + (silent ?? 0) * 10))
+        var random = SeededGenerator(testSeed: UInt64(query.utf8.count + (silent ?? 0) * 10))
         var live: Set<String> = []
         for number in 1...90 {
             let key = "k{\(number % 3)}\(Int.random(in: 0..<15, using: &random))"

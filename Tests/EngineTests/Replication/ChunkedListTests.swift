@@ -56,7 +56,7 @@ struct ChunkedListTests {
         "chunked and unchunked lists give the same replies", arguments: 1...6 as ClosedRange<UInt64>
     )
     func sameReplies(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let plain = Self.client(chunkSize: 1 << 20)
         let chunked = Self.client(chunkSize: 64)
         var chunkedRounds = 0

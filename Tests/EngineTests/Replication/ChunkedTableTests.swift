@@ -96,7 +96,7 @@ struct ChunkedTableTests {
         "chunked and unchunked collections give the same replies",
         arguments: ["hash", "set", "sorted set", "stream"], [1, 2] as [UInt64])
     func sameReplies(type: String, seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let plain = Self.client(chunkSize: 1 << 20)
         let chunked = Self.client(chunkSize: 64)
         var maxChunks = 0
@@ -171,7 +171,7 @@ struct ChunkedTableTests {
 
     @Test("commands on a corrupt chunked value reply or fail, and reads leave it unchanged")
     func hostileRecords() {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededGenerator(testSeed: 5)
         let records = [
             "\t2\n\ta.0-1\t3\t20\t0\n\tb.1-2\t4\t30\t99999\n\tc.2-3\t7\t50\ta\t5\n",
             "\t1\n\ta.0-1\t3\t20+10\t0\n0 2 4\nf\t1\n",

@@ -32,7 +32,7 @@ struct GossipEncryptionFuzzTests {
 
     @Test("hostile datagrams cause no crash or unbounded growth, and drops are counted (S6)")
     func fuzz() {
-        var random = SeededGenerator(seed: 31)
+        var random = SeededGenerator(testSeed: 31)
         let node = EncryptedGossipNode(.prefer)
         let trusted = GossipSender()
         let untrusted = GossipSender(key: 2)

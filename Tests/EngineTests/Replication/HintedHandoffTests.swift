@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineSimulation
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -172,7 +173,7 @@ struct HintedHandoffTests {
 
     @Test("a queue agrees with a dictionary while it is filled and drained (H1)", arguments: 0..<4)
     func model(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         var queue = HintQueue(seed: seed)
         var expected: [GrepvineKey: Hint] = [:]
         for step in 0..<6000 {

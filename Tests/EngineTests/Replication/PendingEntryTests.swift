@@ -54,7 +54,7 @@ struct PendingEntryTests {
     @Test(
         "chunked and unchunked pending entries give the same replies", .long, arguments: [64, 4096])
     func sameReplies(chunkSize: Int) {
-        var random = SeededGenerator(seed: UInt64(chunkSize))
+        var random = SeededGenerator(testSeed: UInt64(chunkSize))
         let plain = Self.client(entries: 1200, chunkSize: 1 << 20)
         let chunked = Self.client(entries: 1200, chunkSize: chunkSize)
         func number(_ bound: Int) -> Int { Int.random(in: 1...bound, using: &random) }

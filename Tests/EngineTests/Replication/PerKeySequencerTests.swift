@@ -129,7 +129,7 @@ struct PerKeySequencerTests {
 struct QueueIDSetTests {
     @Test("QueueIDSet behaves like Set under hash collisions and mass removal")
     func behavesAsSet() {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededGenerator(testSeed: 5)
         var queueIDs = QueueIDSet()
         var known: Set<UInt64> = []
         for round in 0..<20_000 {

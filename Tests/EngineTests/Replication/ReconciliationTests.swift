@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
@@ -27,7 +28,7 @@ struct ReconciliationTests {
             (300, 0, 700), (1000, 500, 500),
         ])
     func decode(common: Int, ours: Int, theirs: Int) {
-        var generator = SeededGenerator(seed: UInt64(common + ours * 3 + theirs * 7))
+        var generator = SeededGenerator(testSeed: UInt64(common + ours * 3 + theirs * 7))
         for _ in 0..<5 {
             let sets = Self.sets(common: common, ours: ours, theirs: theirs, &generator)
             var encoder = RatelessIBLTEncoder(sets.theirs)
@@ -47,7 +48,7 @@ struct ReconciliationTests {
 
     @Test("coded symbols are the same whether generated at once or incrementally")
     func rateless() {
-        var generator = SeededGenerator(seed: 3)
+        var generator = SeededGenerator(testSeed: 3)
         let entries = (0..<300).map { _ in generator.next() }
         var atOnce = RatelessIBLTEncoder(entries)
         atOnce.extend(to: 500)
@@ -58,7 +59,7 @@ struct ReconciliationTests {
 
     @Test("decoding forged symbols terminates and reports no entry twice")
     func hostile() {
-        var generator = SeededGenerator(seed: 4)
+        var generator = SeededGenerator(testSeed: 4)
         for _ in 0..<300 {
             let own = (0..<Int.random(in: 0...40, using: &generator)).map { _ in generator.next() }
             var decoder = RatelessIBLTDecoder(own)
@@ -84,7 +85,7 @@ struct ReconciliationTests {
 
     @Test("coded symbols round-trip, and a truncated encoding is rejected")
     func codec() {
-        var generator = SeededGenerator(seed: 5)
+        var generator = SeededGenerator(testSeed: 5)
         for count in [0, 1, 2, 50] {
             var encoder = RatelessIBLTEncoder((0..<200).map { _ in generator.next() })
             encoder.extend(to: 3 + count)
@@ -109,7 +110,7 @@ struct ReconciliationTests {
 
     @Test("the difference of two sorted lists has the entries exclusive to each")
     func lists() {
-        var generator = SeededGenerator(seed: 6)
+        var generator = SeededGenerator(testSeed: 6)
         for _ in 0..<50 {
             let sets = Self.sets(
                 common: Int.random(in: 0...30, using: &generator),

@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @Suite("The index of glob patterns")
 struct GlobIndexTests {
     @Test("it finds the patterns that match, after any insertions and removals")
     func model() {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededGenerator(testSeed: 5)
         func text(of tokens: [String]) -> [UInt8] {
             let count = Int.random(in: 0..<5, using: &random)
             return (0..<count).flatMap { _ in (tokens.randomElement(using: &random) ?? "").utf8 }

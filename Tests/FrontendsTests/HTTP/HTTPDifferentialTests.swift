@@ -98,7 +98,7 @@ struct HTTPDifferentialTests {
 private struct RequestGenerator {
     private var random: SeededGenerator
 
-    init(seed: UInt64) { random = SeededGenerator(seed: seed) }
+    init(seed: UInt64) { random = SeededGenerator(testSeed: seed) }
 
     mutating func pipeline() -> [UInt8] { Array((request() + request() + request()).utf8) }
 

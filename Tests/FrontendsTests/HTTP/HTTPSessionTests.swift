@@ -193,7 +193,7 @@ struct HTTPSessionTests {
 
     @Test("corrupt or random input gets an HTTP response or no output")
     func hostile() {
-        var generator = SeededGenerator(seed: 31)
+        var generator = SeededGenerator(testSeed: 31)
         let test = HTTPGrepTests.node()
         for _ in 0..<3000 {
             var bytes = Self.pipeline

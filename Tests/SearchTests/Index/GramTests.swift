@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -38,7 +39,7 @@ struct GramTests {
         "no substring of a line is missed at any precision",
         arguments: [20, 1100], [0, 24_000, Int.max])
     func substrings(count: Int, maxBytes: Int) throws {
-        var random = SeededGenerator(seed: UInt64(count + maxBytes % 7))
+        var random = SeededGenerator(testSeed: UInt64(count + maxBytes % 7))
         let documents: [[Token]] = (0..<count).map {
             Self.tokens($0 < 20 ? 400 : 14, spacing: $0 % 2 == 0 ? 5 : 30, &random)
         }
@@ -66,7 +67,7 @@ struct GramTests {
 
     @Test("an id is found across an escape between long runs of text", arguments: 0..<8)
     func excerpts(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededGenerator(testSeed: UInt64(seed))
         let head = Self.id(&random).prefix(6)
         let tail = Self.id(&random).prefix(6)
         let gap = String(repeating: " ", count: 60)
@@ -77,7 +78,7 @@ struct GramTests {
 
     @Test("an absent id rules out a segment that has all its trigrams")
     func absentID() throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededGenerator(testSeed: 1)
         let present = (0..<20).map { _ in Self.id(&random) }
         let absent = (0..<20).map { _ in Self.id(&random) }
         var values: [[UInt8]] = present.map { Array($0.utf8) }

@@ -7,7 +7,7 @@ import Testing
 @Suite("Trigram index of a segment")
 struct SegmentIndexTests {
     private static func documents(_ seed: UInt64, _ count: Int = 60) -> [[UInt8]] {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         var documents = (0..<count).map { _ in
             RandomPattern.document(&random, length: Int.random(in: 0..<700, using: &random))
         }
@@ -62,7 +62,7 @@ struct SegmentIndexTests {
         "an index of a sixth of the data selects few small documents besides the matching ones",
         .long)
     func smallDocuments() throws {
-        var random = SeededGenerator(seed: 4)
+        var random = SeededGenerator(testSeed: 4)
         let letters = Array("etaoinshrdlucmfwyp  ".utf8)
         let documents = (0..<12_000).map { number in
             (0..<150).map { _ in letters.randomElement(using: &random) ?? 0 }
@@ -95,7 +95,7 @@ struct SegmentIndexTests {
 
     @Test("documents are listed in key order")
     func order() throws {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededGenerator(testSeed: 5)
         let keys = (0..<200).map { _ in
             Array("dir/".utf8)
                 + (0..<Int.random(in: 1..<20, using: &random)).map { _ in
@@ -117,7 +117,7 @@ struct SegmentIndexTests {
         "an index of random data keeps to its budget, or to a quarter of the data if it has none",
         arguments: [UInt8(0)...255, UInt8(48)...90], [0, 12_000])
     func noise(alphabet: ClosedRange<UInt8>, maxBytes: Int) {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededGenerator(testSeed: 3)
         let documents: [[UInt8]] = (0..<100).map { _ in
             (0..<300).map { _ in UInt8.random(in: alphabet, using: &random) }
         }
@@ -143,7 +143,7 @@ struct SegmentIndexTests {
 
     @Test("reading a corrupt index terminates and stays in bounds", arguments: 1...3 as ClosedRange)
     func corrupted(seed: UInt64) throws {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededGenerator(testSeed: seed)
         let documents = Self.documents(seed, 20) + [Array("4bf92f3577b34da6".utf8)]
         var intact = IndexedDocuments(documents, maxBytes: seed == 1 ? .max : 0).parts
         if seed == 3 { intact.unreadable = [1, 0, 0, 0] }

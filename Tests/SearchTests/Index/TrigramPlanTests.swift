@@ -46,7 +46,7 @@ struct TrigramPlanTests {
 
     @Test("a plan never excludes a block that contains a match", .long, arguments: 0..<3)
     func sound(seed: Int) throws {
-        var random = SeededGenerator(seed: UInt64(seed) &* 31 &+ 7)
+        var random = SeededGenerator(testSeed: UInt64(seed) &* 31 &+ 7)
         let documents =
             (0..<60).map { _ in
                 RandomPattern.document(&random, length: Int.random(in: 1..<500, using: &random))

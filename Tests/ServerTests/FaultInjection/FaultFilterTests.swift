@@ -153,7 +153,7 @@ struct FaultFilterTests {
 
     @Test("the delay queue orders items by due time, then by arrival")
     func order() {
-        var generator = SeededGenerator(seed: 11)
+        var generator = SeededGenerator(testSeed: 11)
         var held = DelayQueue(limit: 1 << 20)
         var model: [(due: Int, bytes: [UInt8])] = []
         for step in 0..<2000 {

@@ -106,6 +106,7 @@ extension Simulator {
     func sendRedisOutput(_ process: SimulatedProcess) {
         for session in process.redisSessions where session.client != nil && !session.output.isEmpty
         {
+            trace.fold(session.output.bytes)
             transmit(.output(session.output.bytes, session), on: session)
             session.output.removeAll()
         }

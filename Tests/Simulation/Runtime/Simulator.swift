@@ -330,6 +330,7 @@ extension Simulator {
     private func perform(
         _ effect: NodeEffect, of machine: SimulatedMachine, _ process: SimulatedProcess
     ) {
+        if case .reply(let response, _) = effect { trace.fold(response.encoded()) }
         switch effect {
         case .reply(let response, let id) where id.session >= SimulatedRedisSession.firstID:
             if let client = process.stalledClient(id.session), client.requestCount > 0 {
@@ -782,7 +783,7 @@ extension Simulator {
     }
 
     func receive(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
-        trace.fold(frames: bytes)
+        trace.fold(bytes)
         if toCallee {
             receiveAtCallee(bytes, connection)
         } else {

@@ -1,9 +1,8 @@
 import GrepvineDistCore
-import GrepvineReplication
-import GrepvineTransport
 
 /// Record of a run: a hash that must be equal for all runs of a seed and, optionally, a readable
-/// log.
+/// log. The hash covers the time of each event, every datagram and frame, and every request and
+/// reply of a client, with the text of its error.
 struct Trace {
     private(set) var hash: UInt64 = 0x9e37_79b9_7f4a_7c15
     private(set) var lines: [String] = []
@@ -16,28 +15,6 @@ struct Trace {
     mutating func fold(_ bytes: [UInt8]) {
         fold(FastHash.hash(bytes.span.bytes, secret: UInt64(bytes.count)))
     }
-
-    /// Hashes a sequence of frames. For frames that can carry an error message only the header is
-    /// hashed, so that rewording a message does not change the trace.
-    mutating func fold(frames bytes: [UInt8]) {
-        let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
-        var rest = bytes[...]
-        while case .frame(let header, _, let length) = rest.withUnsafeBytes(decoder.decode) {
-            if Self.kindsWithMessages.contains(header.kind) {
-                for word in [UInt64(header.kind), header.requestID, header.epoch, header.clock] {
-                    fold(word)
-                }
-            } else {
-                fold(Array(rest.prefix(length)))
-            }
-            rest = rest.dropFirst(length)
-        }
-        fold(Array(rest))
-    }
-
-    private static let kindsWithMessages = [
-        FrameKind.rejected.rawValue, PeerMessageKind.forwardReply.rawValue,
-    ]
 
     /// Appends a timestamped line. `text` is evaluated only if lines are kept.
     mutating func log(_ time: Int64, _ text: () -> String) {

@@ -347,7 +347,7 @@ extension Simulator {
         guard boot == machine.boot, let process = machine.process else {
             return transmit(.reply(nil, call: call, from: owner), call: call, owner: owner)
         }
-        trace.fold(frames: bytes)
+        trace.fold(bytes)
         process.node.now = moment(machine)
         let client = calls[call].client
         let session = process.directSessions[client] ?? connect(client, to: process)

@@ -35,7 +35,7 @@ struct HitLineCodecTests {
 
     @Test("lines round-trip")
     func roundTrip() {
-        var generator = SeededGenerator(seed: 11)
+        var generator = SeededGenerator(testSeed: 11)
         for count in [0, 1, 2, 3, 50] {
             for _ in 0..<40 {
                 let lines = (0..<count).map { _ in Self.line(&generator) }
@@ -47,7 +47,7 @@ struct HitLineCodecTests {
 
     @Test("truncated or random bytes are rejected unless they are a canonical encoding")
     func hostile() {
-        var generator = SeededGenerator(seed: 12)
+        var generator = SeededGenerator(testSeed: 12)
         for _ in 0..<200 {
             let one = HitLineCodec.encode([Self.line(&generator)])
             for length in 1..<one.count where length < 20 || length + 2 > one.count {

@@ -43,7 +43,7 @@ struct MessageHostilityTests {
         "random bytes are rejected or re-encode consistently", .long,
         arguments: MessageKind.allCases)
     func random(_ kind: MessageKind) {
-        var generator = SeededGenerator(seed: 0x6765_6e65)
+        var generator = SeededGenerator(testSeed: 0x6765_6e65)
         for _ in 0..<20_000 {
             let count = Int.random(in: 0..<48, using: &generator)
             expectStableEncoding(

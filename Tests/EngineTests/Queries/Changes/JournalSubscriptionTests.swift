@@ -52,7 +52,7 @@ struct JournalSubscriptionTests {
         "readers that pause and resume end with the model's state", .long,
         arguments: 1...3 as ClosedRange<UInt64>)
     func model(seed: UInt64) throws {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let reader = JournalReader()
         var id: UInt64 = 1
         var model: [GrepvineKey: GrepvineVersion] = [:]

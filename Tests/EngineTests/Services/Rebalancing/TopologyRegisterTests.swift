@@ -73,7 +73,7 @@ struct TopologyRegisterTests {
         "competing proposers decide on one topology (P3)", .long, arguments: 0..<16 as Range<UInt64>
     )
     func competition(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededGenerator(testSeed: seed)
         let links = [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)]
         for _ in 0..<12 {
             let proposer = Int.random(in: 0..<3, using: &generator)
