@@ -130,6 +130,8 @@ def test_three_processes_compute_a_key_once(programs, spawn):
     finish(workers, holder, "first")
 
     holder = call(workers, "second")
+    # A computation begins without the lease, and the others must see its holder before it dies.
+    time.sleep(2)
     holder.process.kill()
     workers.remove(holder)
     # A client waits for one holder at most, so each survivor computes for its own callers.
