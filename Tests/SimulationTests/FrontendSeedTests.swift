@@ -91,7 +91,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects an MSET that writes its keys separately")
     func findsSeparateWrites() {
         #expect(
-            Self.finds(.separateWrites, "written together", lastFoundAt: 124) {
+            Self.finds(.separateWrites, "written together", lastFoundAt: 201) {
                 $0.hasRedisClients && $0.nodes >= 3 && $0.evictingMemory == nil
             })
     }

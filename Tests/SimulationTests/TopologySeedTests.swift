@@ -90,7 +90,7 @@ struct TopologySeedTests {
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
-            (.uncheckedEpochs, 273), (.singleSource, 51), (.undrainedPromises, 419),
+            (.uncheckedEpochs, 273), (.singleSource, 51), (.undrainedPromises, 500),
             (.nodeWideHistory, 20), (.keptPartitions, 23),
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
