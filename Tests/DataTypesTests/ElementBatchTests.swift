@@ -12,7 +12,7 @@ struct ElementBatchTests {
     private static let chunkSizes = [1 << 20, 128]
 
     /// Returns names, which may repeat, be empty or need escapes. The counts lie on both sides of
-    /// those at which a command changes its method.
+    /// the thresholds between single lookups and a sorted batch.
     private mutating func names() -> [String] {
         let count = [1, 3, 9, 40, 250].randomElement(using: &random) ?? 1
         return (0..<count).map { _ in

@@ -302,7 +302,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     private static var maxPatchedSplices: Int { 8 }
 
     /// Makes all changes of one command to a chunk, as `replace` does. Removing a chunk renumbers
-    /// those after it, so a command changes its last chunk first.
+    /// the later chunks, so a command changes its last chunk first.
     ///
     /// - Parameter keepsRemovedLines: Whether a patch may record a removal.
     mutating func apply(

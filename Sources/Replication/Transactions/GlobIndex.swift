@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// A set of glob patterns, indexed by their literal prefixes. A text is matched only against those
-/// whose prefix it begins with.
+/// A set of glob patterns, indexed by their literal prefixes. A lookup tests only the patterns
+/// with a prefix that the text also has.
 package struct GlobIndex {
     /// Some patterns, each with its simplified form.
     private typealias Patterns = [GrepvineKey: [UInt8]]
