@@ -66,8 +66,8 @@ let below: [Target.Dependency] = [
     "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments",
 ]
 /// The layers under `Node` (docs/design/node.md). The two feature modules compile in parallel.
-let replication = below + ["GrepvineScan", "GrepvineReplication"]
-let features = replication + ["GrepvineQueries", "GrepvineServices"]
+let nodeCore = below + ["GrepvineScan", "GrepvineNodeCore"]
+let features = nodeCore + ["GrepvineQueries", "GrepvineServices"]
 let engine = features + ["GrepvineEngine", "GrepvineReports"]
 /// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
 let nodeModules = engine + ["GrepvineFrontends", "GrepvineHTTP"]
@@ -139,13 +139,13 @@ let package = Package(
                 "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments", "GrepvineReports",
                 "Grepvine", "GrepvineCompression", "CPOSIX", "CLinux", "CZlib",
             ]),
-        library("Replication", below + ["GrepvineScan"], with: requestFlags + [plantedBugs]),
-        library("Queries", replication, with: requestFlags),
-        library("Services", replication, with: requestFlags),
+        library("NodeCore", below + ["GrepvineScan"], with: requestFlags + [plantedBugs]),
+        library("Queries", nodeCore, with: requestFlags),
+        library("Services", nodeCore, with: requestFlags),
         library("Engine", features, with: requestFlags),
         library("Frontends", engine, with: requestFlags),
         library("HTTP", engine + ["GrepvineCompression"]),
-        library("Scripting", replication + ["CLua"], with: uncheckedAccess),
+        library("Scripting", nodeCore + ["CLua"], with: uncheckedAccess),
         library(
             "Server", nodeModules + ["Grepvine", "CPOSIX", "CLinux", "COpenSSL"],
             with: uncheckedAccess),

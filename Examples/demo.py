@@ -44,7 +44,7 @@ def story(cluster):
     check("grepvine members", r"(\nn\d .*){3}", n1)
     yield "Load this project's manual and some of its sources, and search them."
     # A grep that continues at QUORUM during the join would add a note about the manual's images.
-    check("grepvine load docs/design docs/reference Sources/Replication", "loaded", n1)
+    check("grepvine load docs/design docs/reference Sources/NodeCore", "loaded", n1)
     check("grepvine grep -c --consistency quorum --prefix docs/reference Merkle", r"md:\d", n2)
     yield "A Redis client writes a JSON string, a hash and a gzipped page, each through one node."
     order = '{"user":"ada@example.com","status":"declined"}'

@@ -47,7 +47,7 @@ document() {
 # The extractor omits GrepvineVersion, as it does every name that begins with the module's name and
 # "Version", so no page can link to that type.
 document Grepvine Client GrepvineDistCore,GrepvineTransport
-document GrepvineServer Server GrepvineReplication,GrepvineGossip
+document GrepvineServer Server GrepvineNodeCore,GrepvineGossip
 document GrepvineTesting Testing
 
 "$tools/docc" merge "$work"/*.doccarchive --synthesized-landing-page-name Grepvine \

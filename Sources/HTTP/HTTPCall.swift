@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineJSON
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineReports
 import GrepvineSearch
 import GrepvineServices

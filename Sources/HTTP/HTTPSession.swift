@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 package import GrepvineTransport
 

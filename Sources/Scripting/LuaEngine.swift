@@ -1,7 +1,7 @@
 import CLua
 import GrepvineDataTypes
 import GrepvineDistCore
-public import GrepvineReplication
+public import GrepvineNodeCore
 
 extension NodeScriptEngine {
     /// Lua 5.1 with the `redis`, `cjson`, `cmsgpack`, `bit` and `struct` libraries, as in Redis.

@@ -3,7 +3,7 @@ import Glibc
 public import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineScan
 import GrepvineServices
 import GrepvineStorage

@@ -1,5 +1,5 @@
 public import GrepvineDistCore
-public import GrepvineReplication
+public import GrepvineNodeCore
 public import GrepvineTransport
 
 /// Settings of an embedded server: the node's configuration plus listening ports, persistence and

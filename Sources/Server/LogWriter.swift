@@ -1,6 +1,6 @@
 import Glibc
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// Writes log events to a file descriptor, one per line, without blocking. If the reader falls
 /// behind or the disk is full, lines are dropped and a later line reports how many.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// The checks that precede the start of a node. They read files and change nothing.

@@ -1,6 +1,6 @@
 import Grepvine
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 package import GrepvineTransport
 
 /// The defaults and rules that `grepvine serve` and an embedded node share.

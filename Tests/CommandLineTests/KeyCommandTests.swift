@@ -1,7 +1,7 @@
 import Foundation
 import Grepvine
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import TestSupport
 import Testing
 

@@ -1,6 +1,6 @@
 import Grepvine
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServer
 import Testing
 

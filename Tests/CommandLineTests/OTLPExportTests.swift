@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 import Testing
 

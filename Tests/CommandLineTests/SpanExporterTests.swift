@@ -1,7 +1,7 @@
 import Glibc
 import GrepvineCompression
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServer
 import GrepvineTransport
 import Testing

@@ -3,8 +3,8 @@ import GrepvineSimulation
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// No frames are delivered in these tests, and too little time passes for any timeout.

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import GrepvineServices
 
 /// The messages of moves, the topology register, jobs and status queries.

@@ -4,8 +4,8 @@ import Testing
 
 @testable import GrepvineDistCore
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import GrepvineScan
 @testable import GrepvineServices
 

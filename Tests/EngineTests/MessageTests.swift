@@ -7,8 +7,8 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import GrepvineServices
 @testable import NodeTestSupport
 

@@ -3,7 +3,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Metrics of the dashboard and the alerts")

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Checks that one event can complete thousands of operations without recursion. The tests run on a

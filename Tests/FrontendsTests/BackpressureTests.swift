@@ -6,7 +6,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Tests clients of a node that shares all partitions with one peer, whose replies the test

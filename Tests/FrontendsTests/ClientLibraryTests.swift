@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import TestSupport
 import Testing
 

@@ -8,7 +8,7 @@ import Testing
 
 @testable import GrepvineFrontends
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Limits on what one client can make a node hold or send (W6)")

@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Returns the RESP3 message that invalidates the keys.

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Databases, counts and notifications in cluster mode")

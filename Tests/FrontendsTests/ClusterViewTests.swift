@@ -7,8 +7,8 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// A node in Redis Cluster mode with two connected, gossiping peers.

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Sends every command with random arguments drawn from common keywords and boundary values.

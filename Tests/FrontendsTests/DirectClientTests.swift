@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Batch frames from direct clients")

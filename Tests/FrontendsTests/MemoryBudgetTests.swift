@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("The memory budget and the eviction of clients (W6)")
 struct MemoryBudgetTests {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineTransport
 @testable import NodeTestSupport
 

@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("The Redis front end")

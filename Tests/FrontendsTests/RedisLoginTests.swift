@@ -5,7 +5,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServices
 @testable import NodeTestSupport
 

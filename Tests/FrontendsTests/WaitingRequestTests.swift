@@ -5,7 +5,7 @@ import Testing
 @testable import GrepvineDataTypes
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Large requests wait for the memory budget (W6)", .long)

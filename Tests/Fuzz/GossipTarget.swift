@@ -3,7 +3,7 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineGossip
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServices
 @testable import NodeTestSupport
 

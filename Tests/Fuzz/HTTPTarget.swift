@@ -3,7 +3,7 @@ import GrepvineReports
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Sends the parts to an HTTP connection of a node that holds two documents.

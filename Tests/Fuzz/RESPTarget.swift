@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Sends each part to a Redis connection, as raw bytes or as the words of one command.

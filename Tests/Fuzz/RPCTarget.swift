@@ -3,7 +3,7 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Sends frames of a client or a peer to the first of three nodes. A part is a frame's kind, its

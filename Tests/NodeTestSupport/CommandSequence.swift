@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// Well-formed Redis commands of all data types on two keys, decoded from arbitrary bytes. Each
 /// command takes eight bytes: one selects a template, and the others select its arguments. A change

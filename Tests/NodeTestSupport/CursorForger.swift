@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// A node with data, and a client that changes the contents of its cursors and session tokens.
 final class CursorForger {

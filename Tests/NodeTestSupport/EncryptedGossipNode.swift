@@ -4,7 +4,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServices
 
 /// A test node with a gossip keyring. Encrypts and decrypts datagrams as the server does, but

@@ -3,7 +3,7 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// A single node that requires authentication, with the Redis connection of its administrator.
 final class SecureRedisNode {

@@ -3,7 +3,7 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// An HTTP connection to a test node. Output is buffered until the test reads it.
 final class TestHTTPClient {

@@ -3,7 +3,7 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// An RPC connection to a test node. It advances time while it waits for a reply.
 final class TestRPCClient {

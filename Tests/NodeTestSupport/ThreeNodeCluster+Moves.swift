@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// Scripted changes of ownership, without transfers or the topology register.
 extension ThreeNodeCluster {

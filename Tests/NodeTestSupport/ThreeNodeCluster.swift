@@ -3,7 +3,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 /// Three connected test nodes. Frames are delivered only when the test calls `exchange()`.
 final class ThreeNodeCluster {

@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 import Testing
 
 @testable import GrepvineDistCore
@@ -29,7 +29,7 @@ struct FrameReferenceTests {
     @Test("the reference of frame kinds is current")
     func isCurrent() throws {
         let clientSource = "Sources/Transport/RPC/Messages/FrameKind.swift"
-        let peerSource = "Sources/Replication/Peers/PeerMessageKind.swift"
+        let peerSource = "Sources/NodeCore/Cluster/Peers/PeerMessageKind.swift"
         let clientKinds = try Self.kinds(in: clientSource)
         let peerKinds = try Self.kinds(in: peerSource)
         #expect(clientKinds.first?.first == "\(FrameKind.hello.rawValue)")

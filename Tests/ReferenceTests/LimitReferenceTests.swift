@@ -9,8 +9,8 @@ import Testing
 @testable import GrepvineFrontends
 @testable import GrepvineHTTP
 @testable import GrepvineJSON
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import GrepvineReports
 @testable import GrepvineScripting
 @testable import GrepvineSearch

@@ -4,7 +4,7 @@ import Testing
 @Suite("Names of Redis commands")
 struct CommandNameTests {
     private static let folders = [
-        "DataTypes", "DistCore/Requests", "Engine", "Frontends", "Replication", "Scripting",
+        "DataTypes", "DistCore/Requests", "Engine", "Frontends", "NodeCore", "Scripting",
         "Services",
     ]
 

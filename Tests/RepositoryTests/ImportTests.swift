@@ -10,8 +10,8 @@ enum ImportGraph {
     private static let json = core.union(["GrepvineJSON"])
     private static let lowerLayers = json.union(pure).union(ioModules).union(["GrepvineDocuments"])
     // The layers of a node, each with those below it (docs/design/node.md).
-    private static let replication = lowerLayers.union(["GrepvineScan", "GrepvineReplication"])
-    private static let features = replication.union(["GrepvineQueries", "GrepvineServices"])
+    private static let nodeCore = lowerLayers.union(["GrepvineScan", "GrepvineNodeCore"])
+    private static let features = nodeCore.union(["GrepvineQueries", "GrepvineServices"])
     private static let engine = features.union(["GrepvineEngine", "GrepvineReports"])
     private static let nodeModules = engine.union(["GrepvineFrontends", "GrepvineHTTP"])
 
@@ -31,14 +31,14 @@ enum ImportGraph {
         ]),
         "Scan": core.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage", "CVectors"]),
         "Reports": json.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineTransport"]),
-        "Replication": lowerLayers.union(["GrepvineScan"]),
-        "Queries": replication,
-        "Services": replication,
+        "NodeCore": lowerLayers.union(["GrepvineScan"]),
+        "Queries": nodeCore,
+        "Services": nodeCore,
         "Engine": features,
         "Frontends": engine,
         "HTTP": engine.union(["GrepvineCompression"]),
         "Scripting": core.union([
-            "GrepvineDataTypes", "GrepvineTransport", "GrepvineReplication", "CLua",
+            "GrepvineDataTypes", "GrepvineTransport", "GrepvineNodeCore", "CLua",
         ]),
         "Server": nodeModules.union(system)
             .union(["Grepvine", "COpenSSL", "Dispatch"]),
@@ -53,7 +53,7 @@ enum ImportGraph {
             .union(["Grepvine", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
             .union(["CWebConsole", "Foundation", "FoundationEssentials"]),
         "grepvine-sim": core.union([
-            "GrepvineSimulation", "GrepvineReplication", "GrepvineTransport", "Glibc", "Darwin",
+            "GrepvineSimulation", "GrepvineNodeCore", "GrepvineTransport", "Glibc", "Darwin",
         ]
         ),
     ]
@@ -100,9 +100,9 @@ struct ImportTests {
             ("Storage", "GrepvineTransport"), ("Transport", "GrepvineServer"),
             ("Client", "GrepvineServer"), ("Server", "GrepvineTesting"), ("Search", "Foundation"),
             ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
-            ("Frontends", "GrepvineServer"), ("Replication", "GrepvineQueries"),
+            ("Frontends", "GrepvineServer"), ("NodeCore", "GrepvineQueries"),
             ("Queries", "GrepvineServices"), ("Services", "GrepvineEngine"),
-            ("HTTP", "GrepvineFrontends"), ("Tools", "GrepvineReplication"),
+            ("HTTP", "GrepvineFrontends"), ("Tools", "GrepvineNodeCore"),
             ("DistCore", "GrepvineJSON"), ("Client", "GrepvineDocuments"),
             ("Client", "GrepvineDataTypes"), ("Transport", "GrepvineDataTypes"),
             ("Transport", "Glibc"), ("Transport", "CLinux"), ("Engine", "CLua"),

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("One document for each value")

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineScan
 @testable import GrepvineStorage
 @testable import NodeTestSupport

@@ -4,7 +4,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineScan
 @testable import NodeTestSupport
 

@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 import TestSupport
 import Testing
 

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Limits of scripts and transactions")

@@ -3,7 +3,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Tests Lua scripts of the kinds that client libraries send.

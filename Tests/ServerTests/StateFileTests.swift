@@ -3,7 +3,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServer
 
 @Suite("The node state file")

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServer
 
 /// The recordings in Tests/System/formats have no votes and no rebalance in progress, so these tests

@@ -5,7 +5,7 @@ import GrepvineStorage
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServer
 
 @Suite("The write-ahead log after disk faults (D1, D2)")

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineStorage
 
 /// Options for a simulation run. All but `keepsTrace` change what happens for a seed:

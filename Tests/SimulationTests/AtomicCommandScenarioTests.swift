@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 /// Atomic commands on one key while nodes and links fail and recover.

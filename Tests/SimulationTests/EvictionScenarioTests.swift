@@ -4,7 +4,7 @@ import GrepvineStorage
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 @Suite("Eviction scenarios", .long)

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineReplication
+import GrepvineNodeCore
 import TestSupport
 import Testing
 

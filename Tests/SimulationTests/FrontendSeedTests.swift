@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSimulation
 import TestSupport
 import Testing

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 @Suite("Scenarios in which a member of a full cache goes away", .long)

@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 @Suite("Recovery of a node whose share exceeds its memory limit (R5)", .long)

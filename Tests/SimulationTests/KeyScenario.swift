@@ -3,7 +3,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 /// A simulated four-node cluster for hand-written fault scenarios. Three of the nodes own the key

@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 /// Scenarios with three members and a fourth machine that is not yet known to them.

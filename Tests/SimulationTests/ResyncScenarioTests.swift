@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 /// Scenarios in which tombstones exceed their memory limit while an owner is isolated, so the other

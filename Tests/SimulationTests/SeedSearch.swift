@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSimulation
 
 /// Searches for the seeds that a test needs.

@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSimulation
 import TestSupport
 import Testing

@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineSimulation
 
 /// Scenarios in which a link needs six seconds for one value, and the operation timeout is four.

@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSimulation
 
 /// An error in the command-line arguments.

@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSimulation
 
 /// `grepvine-sim explore`: runs a campaign of the `Explorer`, or replays one schedule.

@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Metrics of the `MemoryBudget`.
 extension PrometheusRenderer {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineStorage
 
 extension PrometheusRenderer {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Metrics for anti-entropy, hinted handoff and tombstone GC.
 extension PrometheusRenderer {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 extension PrometheusRenderer {
     static func operations(_ metrics: OperationMetrics, _ report: inout PrometheusWriter) {

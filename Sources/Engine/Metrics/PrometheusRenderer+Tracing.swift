@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 
 extension PrometheusRenderer {
     static func tracing(_ context: NodeContext, _ report: inout PrometheusWriter) {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// Delays the deletes of absent keys on a full node (docs/design/storage.md).

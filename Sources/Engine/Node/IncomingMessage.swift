@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineServices
 import GrepvineStorage
 import GrepvineTransport

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineServices
 
 extension Node {

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineGossip
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineStorage
 
 /// Shorthands for the runtime and the front ends.

@@ -1,8 +1,8 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineGossip
+package import GrepvineNodeCore
 import GrepvineQueries
-package import GrepvineReplication
 import GrepvineServices
 package import GrepvineStorage
 package import GrepvineTransport

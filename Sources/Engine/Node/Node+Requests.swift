@@ -1,8 +1,8 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineDocuments
+package import GrepvineNodeCore
 import GrepvineQueries
-package import GrepvineReplication
 package import GrepvineServices
 import GrepvineStorage
 

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
+package import GrepvineNodeCore
 package import GrepvineQueries
-package import GrepvineReplication
 import GrepvineServices
 
 /// Status reports about this node and its view of the cluster.

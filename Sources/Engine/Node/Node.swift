@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineGossip
+package import GrepvineNodeCore
 package import GrepvineQueries
-package import GrepvineReplication
 package import GrepvineServices
 package import GrepvineStorage
 import GrepvineTransport

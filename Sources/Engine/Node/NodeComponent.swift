@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// A part of a node with one task, and the life cycle that the node reports to it.
 ///

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// The requests of one connection whose replies are in its output buffer, and are not yet in the
 /// node's `OperationMetrics` (docs/design/node.md).

@@ -1,4 +1,4 @@
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineTransport
 
 /// The bytes that a protocol handler holds in addition to the buffers of its connection.

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineServices
 
 /// A login whose message stays in the input buffer while the node checks the password. The session

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 package import GrepvineTransport
 
 /// An RPC connection that this node opened to a peer, which serves it with an `RPCSession`. After

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 
 /// The Redis commands of a `Request.commands`. They run as they would on a Redis connection.

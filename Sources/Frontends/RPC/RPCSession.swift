@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineEngine
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineServices
 import GrepvineStorage
 package import GrepvineTransport

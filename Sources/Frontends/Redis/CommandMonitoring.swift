@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 
 /// The start time and abbreviated arguments of a command in flight, for SLOWLOG and the latency

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 import GrepvineStorage
 

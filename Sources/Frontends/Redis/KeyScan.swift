@@ -1,6 +1,6 @@
 import GrepvineDistCore
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineStorage
 
 /// The parameters of a cluster-wide key scan for KEYS, SCAN, RANDOMKEY or DBSIZE.

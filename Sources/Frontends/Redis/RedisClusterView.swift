@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The topology as presented to Redis Cluster clients. Each partition's master is the first of its
 /// established owners that can serve requests now.

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 package import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 package import GrepvineServices
 import GrepvineTransport
 

@@ -1,8 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineServices
 
 /// A FLUSHDB in progress, which lists its database page by page at QUORUM and deletes the keys in

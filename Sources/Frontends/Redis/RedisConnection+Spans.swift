@@ -1,5 +1,5 @@
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 import GrepvineTransport
 

@@ -1,8 +1,8 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
+package import GrepvineNodeCore
 import GrepvineQueries
-package import GrepvineReplication
 package import GrepvineServices
 package import GrepvineStorage
 package import GrepvineTransport

@@ -1,6 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// An MGET or EXISTS whose keys are being read separately, with the evidence that its results

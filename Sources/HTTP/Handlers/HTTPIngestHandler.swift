@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineEngine
 import GrepvineJSON
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 import GrepvineTransport
 

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// The handler of PUT, PATCH and DELETE for one key. A patch or a request with a precondition

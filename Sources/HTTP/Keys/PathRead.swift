@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineDocuments
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSearch
 
 /// The evaluation of `GET ?path=` on a value that has been read.

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineJSON
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// One call of a tool. Its driver sends each request to a node, as the caller, and passes the
 /// response back, until the call yields its reply.

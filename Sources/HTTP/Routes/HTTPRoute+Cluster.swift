@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineJSON
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineReports
 import GrepvineServices
 import GrepvineTransport

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 // The messages between the coordinator of a change feed and an owner.
 //

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The members of a cluster at one moment, ranked for one kind of work. Each member is examined
 /// once, so the assignment of all partitions costs a few comparisons for each.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Divides work on a set of partitions among their owners, and replaces the owners that fail or
 /// decline (rule G2; docs/design/grep.md).

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 import GrepvineGossip
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineScan
 import GrepvineSearch
 import GrepvineStorage

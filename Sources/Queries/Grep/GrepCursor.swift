@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// Opaque pagination token for a grep (rule G1). It is authenticated with a key derived from the

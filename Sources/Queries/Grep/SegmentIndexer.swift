@@ -1,4 +1,4 @@
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineScan
 import GrepvineStorage
 

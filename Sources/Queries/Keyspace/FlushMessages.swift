@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// A step of a flush.
 package enum FlushMessage: DecodablePeerMessage, WireValue, Equatable {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// A page of keys that several owners list in parallel (docs/design/grep.md). It ends at the first

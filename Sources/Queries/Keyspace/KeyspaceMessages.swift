@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineStorage
 
 /// Requests the number of live keys in a set of partitions, a page of their keys, or their totals.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// A count, a page of keys or the statistics of a prefix, while its owners are being asked. An owner
 /// answers for its share in one or more steps.

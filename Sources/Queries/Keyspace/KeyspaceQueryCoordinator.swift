@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineStorage
 
 /// Coordinates DBSIZE, SCAN, listings at QUORUM and the statistics of a prefix across the cluster.

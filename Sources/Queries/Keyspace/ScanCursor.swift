@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// A SCAN cursor. Its value is below 2⁵³ because some clients store numbers as doubles.
 ///

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// Asks members for the reports that `grepvine status` gets from each of them directly.
 package struct StatusQueries {

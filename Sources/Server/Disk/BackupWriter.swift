@@ -1,6 +1,6 @@
 import Glibc
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// Writes a backup: a new directory of record files in the same format as the write-ahead log. The

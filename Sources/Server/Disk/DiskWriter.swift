@@ -1,7 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 

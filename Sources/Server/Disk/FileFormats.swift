@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The file formats that this build reads, each named by the text with which its files begin.
 package enum FileFormats {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The `join-id` file of a data directory, which holds the `--join-id` under which the node was
 /// last a member. It distinguishes a restart by a supervisor from a new start by an operator

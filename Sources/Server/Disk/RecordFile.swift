@@ -1,6 +1,6 @@
 import Glibc
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 package import GrepvineStorage
 
 /// One write-ahead log file, loaded and validated. The file holds a header followed by the bytes of

@@ -1,6 +1,6 @@
 import Glibc
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// Statistics and integrity findings for one record file, as shown by `grepvine inspect`. The node

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// Reads the `state` files of 0.2.0 and earlier, which have several layouts under one magic. The

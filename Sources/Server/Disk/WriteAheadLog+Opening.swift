@@ -1,6 +1,6 @@
 import Glibc
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 extension WriteAheadLog {
     /// Opens and reads the log of a starting node, before its state file is written. Throws if

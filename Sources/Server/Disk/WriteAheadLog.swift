@@ -3,7 +3,7 @@ import Dispatch
 import Glibc
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The requests of one operation that an embedded node has answered since it started.
 ///

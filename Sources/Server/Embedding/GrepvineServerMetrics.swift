@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// A snapshot of an embedded node's main metrics. Counters start at 0 when the node starts.

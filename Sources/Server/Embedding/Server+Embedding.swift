@@ -2,7 +2,7 @@ public import Grepvine
 package import GrepvineDistCore
 package import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 import GrepvineStorage
 import GrepvineTransport

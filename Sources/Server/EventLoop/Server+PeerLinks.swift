@@ -3,7 +3,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineServices
 import GrepvineTransport
 

@@ -4,7 +4,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
 import GrepvineHTTP
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 

@@ -2,7 +2,7 @@ import CLinux
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 import Synchronization
 

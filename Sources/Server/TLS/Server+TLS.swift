@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineHTTP
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// TLS on accepted connections, and the reloading of certificates (docs/design/front-ends.md).

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// The checks of the security settings, which run before any port is opened.

@@ -1,6 +1,6 @@
 import Glibc
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 import Synchronization

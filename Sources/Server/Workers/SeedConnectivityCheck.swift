@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// Diagnoses why seeds do not respond to gossip, by connecting to each over TCP as a client. Run it

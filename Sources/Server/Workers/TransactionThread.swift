@@ -2,7 +2,7 @@ import Glibc
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 import Synchronization
 

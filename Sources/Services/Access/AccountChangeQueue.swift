@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineTransport
 
 /// The changes of users and tokens that clients of this node wait for. Each passes three stages:

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The users and tokens of the current topology, compiled for checking.
 package struct AccountTable {

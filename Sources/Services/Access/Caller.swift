@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The identity and rights of one client connection. Its front end stores it, and only the node
 /// changes it.

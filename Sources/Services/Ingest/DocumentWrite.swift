@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// The write of one document of a batch. It shares the batch's bytes instead of copying them.
 package struct DocumentWrite {

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineStorage
 
 /// The component that coordinates batches of documents (docs/design/jobs.md). Their writes start in

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineDocuments
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// A batch of documents whose writes a node coordinates.
 package struct RunningIngest {

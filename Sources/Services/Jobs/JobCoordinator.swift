@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineSearch
 import GrepvineStorage
 import GrepvineTransport

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// Notifies a peer that a job is unfinished.
 package struct JobNotice: DecodablePeerMessage, WireStruct, Equatable {

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 import GrepvineGossip
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineTransport
 
 /// Holds the secret gossip keys, and encrypts and decrypts datagrams and keyring envelopes. The

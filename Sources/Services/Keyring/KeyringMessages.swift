@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// Reports the version and key IDs of the sender's keyring, without the secret keys.
 package struct KeyringStateMessage: DecodablePeerMessage, WireStruct, Hashable {

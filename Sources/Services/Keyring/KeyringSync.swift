@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// Keeps the gossip keyring in sync across the cluster, and serves operators' requests to list or
 /// change it.

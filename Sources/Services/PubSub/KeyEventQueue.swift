@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// A keyspace notification that has not been published yet.
 struct KeyEvent {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The subscriptions of Swift clients, with the messages that they have yet to fetch
 /// (docs/design/client.md). Each stream is a subscriber of its own.

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineGossip
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineStorage
 
 /// A PUBLISH command that is waiting for the receiver counts of other nodes.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The numbered streams of messages between the nodes, from which a node learns that its
 /// subscribers have missed some (rule I5).

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineStorage
 
 /// A position in the stream of messages that a node has published since its process started.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// The Pub/Sub subscriptions of this node's clients. Messages are delivered to current subscribers

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineDocuments
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Validates the changes that operators request, and drafts their topologies.
 extension ClusterView {

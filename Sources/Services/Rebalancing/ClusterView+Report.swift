@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Answers operators' questions about the cluster.
 extension ClusterView {

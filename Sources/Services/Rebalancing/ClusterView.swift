@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// What one node knows about the members and the nodes that want to join, as the input for
 /// planning changes of the topology.

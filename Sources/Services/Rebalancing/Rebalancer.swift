@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 import GrepvineGossip
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// The component that decides which topology this node proposes next (docs/design/topology.md).
 ///

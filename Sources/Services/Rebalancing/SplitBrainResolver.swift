@@ -1,6 +1,6 @@
 import GrepvineDistCore
 package import GrepvineGossip
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// The component that deals with a second cluster of the same name (rule P5). It reports any such
 /// cluster. If the two are halves of one deployment, the smaller defers to the larger.

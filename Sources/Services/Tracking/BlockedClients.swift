@@ -1,6 +1,6 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// The component that runs blocking commands such as BLPOP (rule C11,
 /// docs/design/atomic-commands.md).

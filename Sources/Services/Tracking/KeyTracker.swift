@@ -1,6 +1,6 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 

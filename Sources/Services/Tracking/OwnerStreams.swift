@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// A tracker's streams of registrations to the owners, and the heartbeats that confirm them (rule
 /// I3).

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The options of Redis's CLIENT TRACKING that the node applies.
 package struct TrackingOptions: Hashable, Sendable {

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// A message from a tracker to an owner: the keys that its clients hold, and its heartbeat.
 package struct TrackMessage: DecodablePeerMessage, WireStruct, Equatable {

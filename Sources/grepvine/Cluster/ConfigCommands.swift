@@ -1,7 +1,7 @@
 import Grepvine
 import GrepvineDistCore
 import GrepvineJSON
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineReports
 import GrepvineTools
 

@@ -1,7 +1,7 @@
 import CLinux
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineScripting
 import GrepvineServer
 import GrepvineTools

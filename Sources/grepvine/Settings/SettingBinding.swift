@@ -1,5 +1,5 @@
 import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineServer
 package import GrepvineTools
 

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Decides which events the span export logs: each kind of warning at most once a minute.
 struct ExportLog {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineJSON
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Encodes spans as an `ExportTraceServiceRequest` in OTLP's JSON format.
 ///

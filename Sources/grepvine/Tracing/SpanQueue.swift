@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The spans of one node that wait for export, and the counts of those that have left the queue.
 struct SpanQueue {

@@ -3,8 +3,8 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Grep on a replica that lacks a chunk")

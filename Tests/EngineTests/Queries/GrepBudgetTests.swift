@@ -6,8 +6,8 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import GrepvineScan
 @testable import NodeTestSupport
 

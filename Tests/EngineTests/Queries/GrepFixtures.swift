@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineScan
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 
 extension CoordinatedGrep {
     /// Creates a grep whose shares the test chooses. Their searches are not opened yet.

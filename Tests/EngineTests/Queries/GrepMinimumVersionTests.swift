@@ -4,8 +4,8 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import GrepvineScan
 @testable import NodeTestSupport
 

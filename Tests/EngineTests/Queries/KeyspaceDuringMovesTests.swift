@@ -4,8 +4,8 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("FLUSHALL, key counts and reservations while partitions move")

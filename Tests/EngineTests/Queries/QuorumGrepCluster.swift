@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Three nodes whose replicas a test fills separately. The first node coordinates, and prefers the

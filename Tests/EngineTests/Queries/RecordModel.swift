@@ -4,7 +4,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// A cluster with records, and a model that predicts the results of greps for `hit[0-9]`.

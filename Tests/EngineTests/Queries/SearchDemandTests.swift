@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("Repeated greps earn a cache its indexes")
 struct SearchDemandTests {

@@ -3,7 +3,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Promises, intents and commit records that a failed node leaves behind (C4)")

@@ -3,7 +3,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Commands on many elements of a chunked collection")

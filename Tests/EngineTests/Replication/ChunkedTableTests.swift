@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Compares a node that stores each collection in one value with a node that splits collections

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("Blocks on several chunked collections")
 struct DeferredChunkTests {

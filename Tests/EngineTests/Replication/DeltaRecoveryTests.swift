@@ -1,7 +1,7 @@
 import Testing
 
 @testable import GrepvineDistCore
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("Deltas in commit records")
 struct DeltaRecoveryTests {

@@ -1,7 +1,7 @@
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Multi-key commands that fail", .long)

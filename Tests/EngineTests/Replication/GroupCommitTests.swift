@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Each test sends its transactions to the first node at once. The first leads the others.

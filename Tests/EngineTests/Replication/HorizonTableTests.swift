@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 private func clock(_ number: Int64) -> HybridTimestamp {
     HybridTimestamp(GrepvineTime(milliseconds: number))

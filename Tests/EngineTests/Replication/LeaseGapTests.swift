@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("The records of a member whose lease has ended")
 struct LeaseGapTests {

@@ -4,7 +4,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Only the third node stores a write of the key, which then loses to a fence of the other two. A

@@ -5,7 +5,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Members whose settings differ, in a cluster without cluster settings")

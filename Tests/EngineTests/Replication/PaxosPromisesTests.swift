@@ -2,7 +2,7 @@ import GrepvineDistCore
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("Paxos promises (C2)")
 struct PaxosPromisesTests {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Reading a collection page by page while a transaction on another node changes it")

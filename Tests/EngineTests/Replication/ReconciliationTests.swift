@@ -2,7 +2,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("Set reconciliation")
 struct ReconciliationTests {

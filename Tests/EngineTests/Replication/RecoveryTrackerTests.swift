@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import Testing
 
 @Suite("Recovery tracking after data loss")

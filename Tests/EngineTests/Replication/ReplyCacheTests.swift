@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Reply cache for commands whose proposer is lost (C6)")

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite struct RequestOriginTests {
     @Test("a reply reaches only the component that sent the request")

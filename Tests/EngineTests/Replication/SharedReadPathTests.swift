@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Read-only commands on the fast path")

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import GrepvineDistCore
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 
 @Suite("The versions that rounds have skipped")
 struct SkippedVersionsTests {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineDocuments
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServices
 @testable import NodeTestSupport
 

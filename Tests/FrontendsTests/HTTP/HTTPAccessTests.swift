@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Authentication and authorisation of HTTP")

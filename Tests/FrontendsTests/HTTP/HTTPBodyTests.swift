@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Bodies of HTTP requests")

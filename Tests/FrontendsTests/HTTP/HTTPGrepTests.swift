@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @testable import GrepvineFrontends
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Grep over HTTP")

@@ -3,7 +3,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// One node or three, with an HTTP connection to each, for the tests of ingest.

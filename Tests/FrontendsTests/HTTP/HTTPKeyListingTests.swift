@@ -5,7 +5,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Listing keys over HTTP", .long)

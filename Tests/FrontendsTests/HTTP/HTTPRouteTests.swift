@@ -5,7 +5,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("HTTP routes, request IDs and reports")

@@ -5,7 +5,7 @@ import GrepvineTransport
 import TestSupport
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("The HTTP front end", .long)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("MCP tools under concurrency and failures")

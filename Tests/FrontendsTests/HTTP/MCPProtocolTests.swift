@@ -6,7 +6,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("MCP messages and transports")

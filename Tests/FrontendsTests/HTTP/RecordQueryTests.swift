@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineHTTP
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("Filters, order and counts over Redis, HTTP and MCP")

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// Measures the bytes that anti-entropy sends between two replicas to find and repair their

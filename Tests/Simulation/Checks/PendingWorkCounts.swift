@@ -1,7 +1,7 @@
 import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineNodeCore
 import GrepvineQueries
-import GrepvineReplication
 import GrepvineServices
 import GrepvineStorage
 

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Checks of the membership leases of a cache (rule M7).
 extension Simulator {

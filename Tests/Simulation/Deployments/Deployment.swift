@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The machines that one operator has configured as a cluster.
 struct Deployment {

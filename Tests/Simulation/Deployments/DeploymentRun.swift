@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// A random run in which nodes must tell their own cluster from another one of the same name

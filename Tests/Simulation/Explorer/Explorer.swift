@@ -1,4 +1,4 @@
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// A guarantee that a run has broken.
 package struct Violation: Sendable, CustomStringConvertible {

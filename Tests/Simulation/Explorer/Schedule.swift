@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// One run of the explorer: a small cluster, and every choice that was made for it.
 ///

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Takes the steps of a schedule on a `SmallCluster`, acts as its clients, and checks the results.
 final class ScheduleRun {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// A rare branch of the protocol, recognised by a frame or a counter. A campaign that never reaches

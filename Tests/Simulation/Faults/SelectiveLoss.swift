@@ -1,4 +1,4 @@
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// A fault that drops some kinds of frames to or from one node, while gossip and the rest of a

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The parameters of one simulation run, all derived from its seed. Each run enables a random
 /// subset of the faults at random rates (swarm testing), because a run with all faults rarely makes

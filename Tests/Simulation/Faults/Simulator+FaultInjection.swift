@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// The schedule of one kind of fault, and whether such a fault is currently active in the run.

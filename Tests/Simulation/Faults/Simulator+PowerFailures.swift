@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The writes of one client before a power failure. They are numbered in their order, and take
 /// turns in adding their number to a collection and storing it under three keys at once.

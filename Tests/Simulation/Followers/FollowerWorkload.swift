@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// The clients that follow changes. They poll, pause, disconnect, and resume at other nodes.

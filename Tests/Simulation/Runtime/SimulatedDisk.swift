@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// A simulated disk with a node's write-ahead log and checkpoint. Written data survives a process

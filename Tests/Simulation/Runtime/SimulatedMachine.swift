@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineScan
 import GrepvineServices
 import GrepvineStorage

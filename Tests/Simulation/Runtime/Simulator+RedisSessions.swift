@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// Carries RESP bytes between Redis clients and nodes, and drives each `RedisConnection` as the

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// The clients that stop reading, against which the `MemoryBudget` is enforced as in the server.

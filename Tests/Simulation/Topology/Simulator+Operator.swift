@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineStorage
 
 /// The simulated operator: starts and destroys machines, and requests changes of the topology.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Every topology that a node has adopted in a run with a `TopologyScript`.
 struct TopologyHistory {

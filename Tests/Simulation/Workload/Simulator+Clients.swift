@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// Simulated clients: sends their requests, handles responses and times them out.
 extension Simulator {

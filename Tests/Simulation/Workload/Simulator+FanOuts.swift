@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// Clients that coordinate their own reads and writes. The quorum coordinators, the handling of

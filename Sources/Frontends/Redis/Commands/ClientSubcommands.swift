@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-package import GrepvineReplication
+package import GrepvineNodeCore
 package import GrepvineServices
 
 /// The subcommands of CLIENT.

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineReports
 import GrepvineServices
 import GrepvineTransport

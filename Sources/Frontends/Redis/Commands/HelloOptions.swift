@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// The arguments of `HELLO [version [AUTH user password] [SETNAME name]]`.

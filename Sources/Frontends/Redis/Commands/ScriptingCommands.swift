@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// EVAL and its variants, SCRIPT and FUNCTION (docs/design/data-types.md).

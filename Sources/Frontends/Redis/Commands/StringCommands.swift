@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineTransport
 
 /// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.

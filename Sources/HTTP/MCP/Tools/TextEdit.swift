@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The replacement of exact bytes in a document. Occurrences do not overlap.
 struct TextEdit {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// A state of a key that a stream delivers unless the reader already has it.
 final class FeedCandidate {

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 
 /// A stream's request to another component of its node. The result returns under `id`.
 package enum FeedAction {

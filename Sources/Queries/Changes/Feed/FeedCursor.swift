@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// The progress of a reader of the change feed, from which any node of the cluster can resume. It
 /// does not depend on the reader's query.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// A grep at QUORUM that a stream runs for its existing keys, or for documents that their owner
 /// could not search. It continues after a timeout, and retries the partitions that were missed.

@@ -1,5 +1,5 @@
 package import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 
 /// One stream's subscription to the journal of one node, and the reader's progress in it.
 package struct FeedSource {

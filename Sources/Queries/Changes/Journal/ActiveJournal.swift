@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 package import GrepvineStorage
 
 /// One activation of a node's journal: its entries, its ID and the partitions that it covers.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineReplication
+import GrepvineNodeCore
 import GrepvineSearch
 
 /// The entries of one followed grep that await the coordinator's credit.

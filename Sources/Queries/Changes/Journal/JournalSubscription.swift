@@ -1,5 +1,5 @@
 import GrepvineDistCore
-package import GrepvineReplication
+package import GrepvineNodeCore
 import GrepvineStorage
 
 /// An owner's state of one subscription: its filter, its credit and the state of its next batch.

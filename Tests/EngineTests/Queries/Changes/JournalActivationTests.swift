@@ -5,8 +5,8 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Activation and coverage of a journal")

@@ -4,8 +4,8 @@ import GrepvineStorage
 import GrepvineTransport
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// Reads the journal of the first node of a cluster, in place of a coordinator on the third.

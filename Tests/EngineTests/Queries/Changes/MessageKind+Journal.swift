@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// The messages between the coordinator of a change feed and an owner.

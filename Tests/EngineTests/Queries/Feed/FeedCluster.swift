@@ -4,8 +4,8 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// Three nodes with readers of the change feed, and faults that a test applies one by one.

@@ -3,8 +3,8 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Gaps depend on no clock, and on no assumed repair (rule F4)", .long)

@@ -4,8 +4,8 @@ import TestSupport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineNodeCore
 @testable import GrepvineQueries
-@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Streams of changes under faults (rule F4)")

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 /// Three test nodes that record spans.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServices
 
 extension ClusterView {

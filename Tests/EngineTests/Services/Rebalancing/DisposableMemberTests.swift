@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import GrepvineServices
 
 @Suite("Changes of a cache's members")

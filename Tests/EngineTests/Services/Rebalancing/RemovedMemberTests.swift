@@ -2,7 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineReplication
+@testable import GrepvineNodeCore
 @testable import NodeTestSupport
 
 @Suite("A node that learns of its removal before gossip has described its peers")
