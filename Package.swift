@@ -193,7 +193,7 @@ let package = Package(
         // Needs only libcurl's headers: the library is loaded at run time (docs/design/node.md).
         .target(name: "CCurl", path: "Sources/C/CCurl"),
         // The C file embeds the folder (docs/design/front-ends.md).
-        .target(name: "CWebConsole", path: "Sources/C/CWebConsole", exclude: ["ui"]),
+        .target(name: "CWebConsole", path: "Sources/WebConsole", exclude: ["ui"]),
         .systemLibrary(
             name: "CMsgpackLibrary", path: "Sources/C/CMsgpackLibrary", pkgConfig: msgpackPackage,
             providers: [.brew(["msgpack"])]),

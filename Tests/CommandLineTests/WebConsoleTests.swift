@@ -8,7 +8,7 @@ import Testing
 @Suite("The embedded web console")
 struct WebConsoleTests {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../Sources/C/CWebConsole/ui").standardized
+        .appending(path: "../../Sources/WebConsole/ui").standardized
 
     @Test("the executable holds exactly the files of the folder, as they are now")
     func matchesFolder() throws {
