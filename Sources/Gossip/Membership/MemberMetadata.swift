@@ -51,15 +51,35 @@ package struct MemberMetadata: Hashable, Sendable {
 
     package static let maxExtraSize = 256
 
+    private typealias Path<Value> = any WritableKeyPath<Self, Value> & Sendable
+
+    /// The encoding begins with these numbers. The cluster ID, a byte of flags, any rival, the
+    /// labels and `extra` follow.
+    private static let shortNumbers: [Path<UInt16>] = [
+        \.respPort, \.httpPort, \.weight, \.recovering, \.minProtocolVersion, \.maxProtocolVersion,
+    ]
+    private static let longNumbers: [Path<UInt64>] = [
+        \.topologyEpoch, \.topologyDigest, \.viewDigest, \.seedDigest,
+    ]
+    private static let flags: [(mask: UInt8, path: Path<Bool>)] = [
+        (1, \.isDiskless), (2, \.evictsAnyKey), (8, \.hasForeignSeed), (16, \.isNamedByHost),
+    ]
+    private static let rivalMask: UInt8 = 4
+
+    private var flagBits: UInt8 {
+        Self.flags.reduce(rival == nil ? 0 : Self.rivalMask) {
+            self[keyPath: $1.path] ? $0 | $1.mask : $0
+        }
+    }
+
     package func encode(into writer: inout ByteWriter) {
         precondition(
             extra.count <= Self.maxExtraSize, "extra metadata is too large: \(extra.count) bytes")
-        writer.write(
-            fields: respPort, httpPort, weight, recovering, minProtocolVersion, maxProtocolVersion,
-            topologyEpoch, topologyDigest, viewDigest, seedDigest, clusterID)
-        let flags = [isDiskless, evictsAnyKey, rival != nil, hasForeignSeed, isNamedByHost]
-        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
-        if let rival { writer.write(fields: rival.id, rival.size, rival.isDisposable) }
+        for path in Self.shortNumbers { writer.write(self[keyPath: path]) }
+        for path in Self.longNumbers { writer.write(self[keyPath: path]) }
+        writer.write(clusterID)
+        writer.write(flagBits)
+        rival?.write(to: &writer)
         writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(text: host.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(raw: extra)
@@ -67,49 +87,35 @@ package struct MemberMetadata: Hashable, Sendable {
 
     /// Decodes metadata; nil if a field is missing or exceeds its limit.
     package init?(_ bytes: ArraySlice<UInt8>) {
-        var reader = ByteReader(bytes)
         guard bytes.count <= GossipLimit.maxMetadataSize,
-            let respPort = reader.readUInt16(), let httpPort = reader.readUInt16(),
-            let weight = reader.readUInt16(), let recovering = reader.readUInt16(),
-            let minimum = reader.readUInt16(), let maximum = reader.readUInt16(),
-            let epoch = reader.readUInt64(), let digest = reader.readUInt64(),
-            let view = reader.readUInt64(), let seeds = reader.readUInt64(),
-            let cluster = reader.readNodeID(), let flags = reader.readUInt8(), flags <= 31
+            let metadata = Array(bytes).withRawSpan({ try? Self.read($0) })
         else { return nil }
-        if flags & 4 != 0 {
-            guard let id = reader.readNodeID(), let size = reader.readUInt16(),
-                let isDisposable = reader.readUInt8(), isDisposable <= 1
-            else { return nil }
-            rival = RivalCluster(id: id, size: size, isDisposable: isDisposable == 1)
+        self = metadata
+    }
+
+    private static func read(_ bytes: RawSpan) throws(MalformedMessage) -> Self {
+        var body = bytes
+        var metadata = Self()
+        for path in shortNumbers { metadata[keyPath: path] = try body.read() }
+        for path in longNumbers { metadata[keyPath: path] = try body.read() }
+        metadata.clusterID = try body.read()
+        let bits = try body.read(UInt8.self)
+        for (mask, path) in flags { metadata[keyPath: path] = bits & mask != 0 }
+        if bits & rivalMask != 0 { metadata.rival = try body.read(RivalCluster.self) }
+        metadata.zone = try body.readText(limit: GossipLimit.maxLabelLength)
+        metadata.host = try body.readText(limit: GossipLimit.maxLabelLength)
+        guard metadata.flagBits == bits, body.byteCount <= maxExtraSize else {
+            throw MalformedMessage()
         }
-        guard let zone = reader.readText(limit: GossipLimit.maxLabelLength),
-            let host = reader.readText(limit: GossipLimit.maxLabelLength),
-            reader.remaining <= Self.maxExtraSize,
-            let extra = reader.read(count: reader.remaining)
-        else { return nil }
-        self.respPort = respPort
-        self.httpPort = httpPort
-        self.weight = weight
-        self.recovering = recovering
-        minProtocolVersion = minimum
-        maxProtocolVersion = maximum
-        topologyEpoch = epoch
-        topologyDigest = digest
-        viewDigest = view
-        clusterID = cluster
-        isDiskless = flags & 1 != 0
-        evictsAnyKey = flags & 2 != 0
-        self.zone = zone
-        self.host = host
-        seedDigest = seeds
-        hasForeignSeed = flags & 8 != 0
-        isNamedByHost = flags & 16 != 0
-        self.extra = Array(extra)
+        metadata.extra = [UInt8](copying: body)
+        return metadata
     }
 }
 
 /// A second cluster of one deployment, to which the members of the smaller cluster defer (rule P5).
-package struct RivalCluster: Hashable, Sendable {
+package struct RivalCluster: Hashable, Sendable, WireStruct {
+    package static let layout = WireLayout(Self.init, \.id, \.size, \.isDisposable)
+
     package var id: NodeID
     /// See `ClusterSummary`.
     package var size: UInt16
