@@ -201,43 +201,6 @@ extension GrepQuery: ExpressibleByStringLiteral {
 }
 
 extension GrepQuery {
-    /// The elements of an encoded query, in order. Jobs store this encoding, so add new ones at the
-    /// end.
-    package static let encodedFields: [GrepField] = [
-        .text(\.pattern), .switches, .output, .binary, .count(\.contextBefore),
-        .count(\.contextAfter), .keyPrefix, .optionalCount(\.limit),
-        .optionalCount(\.limitPerDocument), .texts(\.filter.globs), .texts(\.filter.required),
-        .texts(\.filter.excluded), .contentType, .bound(\.filter.newerThan, \.filter.notBefore),
-        .bound(\.filter.olderThan, \.filter.before), .optionalText(\.filter.jsonPath),
-        .optionalText(\.cursor), .optionalCount(\.maxBytes), .optionalCount(\.maxReplyBytes),
-        .atLeast, .optionalCount(\.database), .consistency, .order, .grouping, .partitions,
-        .optionalText(\.timeField), .texts(\.fields), .count(\.idOffset),
-    ]
-
-    /// The bit of each Boolean property in `GrepField.switches`. Bits 12 to 14 hold the target.
-    package static let switches: [(bit: UInt64, path: GrepField.Path<Bool>)] = [
-        (0, \.options.isLiteral), (1, \.options.ignoresCase), (2, \.options.wholeWords),
-        (3, \.options.inverted), (4, \.options.endsLinesWithCRLF), (5, \.options.searchesAllOwners),
-        (8, \.renewsTimeout), (9, \.options.decodesMatches), (10, \.options.isForChange),
-        (11, \.isAtOne), (15, \.viewsValue), (16, \.viewsNames),
-    ]
-
-    /// Whether the query names ONE. `GrepField.consistency` says only whether it names QUORUM.
-    private var isAtOne: Bool {
-        get { consistency == .one }
-        set { if newValue { consistency = .one } }
-    }
-
-    private var viewsValue: Bool {
-        get { tagView == .value }
-        set { if newValue { tagView = .value } }
-    }
-
-    private var viewsNames: Bool {
-        get { tagView == .names }
-        set { if newValue { tagView = .names } }
-    }
-
     /// Maximum length of a cursor in characters: the longest key plus the other fields, in Base64.
     package static let maxCursorLength = (GrepvineKey.maxLength + 80) * 4 / 3 + 3
 

@@ -17,34 +17,25 @@ package struct SearchStats: Hashable, Sendable {
 
     package init() {}
 
-    /// Number of elements in `fields`.
-    package static let fieldCount = 8
-
     /// All counters, in wire order.
-    package var fields: [UInt64] {
-        [
-            segments, indexedBytes, blocks, candidateBlocks, scannedBytes, skippedBytes, documents,
-            nanoseconds,
-        ]
-    }
+    package static let counters: [any WritableKeyPath<Self, UInt64> & Sendable] = [
+        \.segments, \.indexedBytes, \.blocks, \.candidateBlocks, \.scannedBytes, \.skippedBytes,
+        \.documents, \.nanoseconds,
+    ]
+
+    package static var fieldCount: Int { counters.count }
+    package var fields: [UInt64] { Self.counters.map { self[keyPath: $0] } }
 
     /// Creates statistics from exactly `fieldCount` counters in wire order.
     package init(fields: [UInt64]) {
         precondition(
             fields.count == Self.fieldCount,
             "expected \(Self.fieldCount) counters, got \(fields.count)")
-        segments = fields[0]
-        indexedBytes = fields[1]
-        blocks = fields[2]
-        candidateBlocks = fields[3]
-        scannedBytes = fields[4]
-        skippedBytes = fields[5]
-        documents = fields[6]
-        nanoseconds = fields[7]
+        for (counter, number) in zip(Self.counters, fields) { self[keyPath: counter] = number }
     }
 
     package static func += (left: inout SearchStats, right: SearchStats) {
-        left = SearchStats(fields: zip(left.fields, right.fields).map { $0 &+ $1 })
+        for counter in counters { left[keyPath: counter] &+= right[keyPath: counter] }
     }
 }
 

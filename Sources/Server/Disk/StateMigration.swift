@@ -53,15 +53,15 @@ enum StateMigration {
     ) {
         var reader = try MsgpackReader(response)
         try reader.enterArray(exactly: 2)
-        _ = try reader.readUInt8()
+        _ = try reader.read(UInt8.self)
         let fieldCount = try reader.readArrayCount()
         guard fieldCount == 10 || fieldCount == 11 else { throw .invalid("a topology") }
         let cluster = try reader.readString()
-        let clusterID = try reader.readNodeID()
+        let clusterID = try reader.read(NodeID.self)
         let epoch = try reader.readUInt()
         let replicas = try reader.readCount()
         var members: [Member] = []
-        for _ in 0..<(try reader.readArrayCount()) { members.append(try reader.readMember()) }
+        for _ in 0..<(try reader.readArrayCount()) { members.append(try reader.read()) }
         let owners = try reader.readOwnerTable()
         try reader.enterArray(exactly: members.count)
         for index in members.indices { members[index].process = try reader.readString() }
@@ -112,7 +112,7 @@ extension MsgpackReader {
         for _ in 0..<(try readArrayCount()) {
             let partition = try enterPartitionEntry(fields: 3)
             state.moves[partition] = PartitionMove(
-                source: try readOptionalNodeID(), destination: try readOptionalNodeID())
+                source: try read(), destination: try read())
         }
         state.changedAt = try readNumbers()
         if try !readNilIfPresent() {
@@ -148,7 +148,7 @@ extension MsgpackReader {
 
     private mutating func enterPartitionEntry(fields: Int) throws(MsgpackError) -> Partition {
         try enterArray(exactly: fields)
-        let number = try readUInt16()
+        let number = try read(UInt16.self)
         guard number < Partition.count else { throw .invalid("a partition number") }
         return Partition(number: number)
     }

@@ -2,10 +2,7 @@ package import GrepvineDistCore
 
 /// A value with a fixed order of fields, which other releases must be able to read: a handshake, or
 /// a format that data directories hold.
-package protocol MsgpackMessage {
-    func write(to writer: inout MsgpackWriter)
-    static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self
-}
+package protocol MsgpackMessage: MsgpackValue {}
 
 extension MsgpackMessage {
     package func encoded() -> [UInt8] {
@@ -27,9 +24,7 @@ extension WireMessage {
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
         let bytes = try reader.readSlice()
-        guard let value = Self(wireBytes: bytes.bytes) else {
-            throw .invalid("a valid \(Self.self)")
-        }
+        guard let value = Self(wireBytes: bytes.bytes) else { throw .invalid(expected) }
         return value
     }
 }

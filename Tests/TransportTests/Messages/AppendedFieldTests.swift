@@ -63,6 +63,16 @@ struct AppendedFieldTests {
         }
     }
 
+    @Test("a client may leave out the optional fields of a hello and of a feed's query")
+    func shortForms() {
+        let hello = HandshakeHello(role: .client, cluster: "", name: "n").encoded()
+        #expect(MessageKind.hello.reencoded([0x98] + hello.dropFirst().dropLast(3)) == hello)
+        #expect(MessageKind.hello.reencoded([0x97] + hello.dropFirst().dropLast(4)) == nil)
+        let changes = Request.changes(ChangeQuery()).encoded()
+        let short = changes.prefix(2) + [0x98] + changes.dropFirst(3).dropLast(2)
+        #expect(MessageKind.request.reencoded(Array(short)) == changes)
+    }
+
     @Test("a job rejects a query with an appended field")
     func jobQuery() {
         var query = GrepQuery("x")

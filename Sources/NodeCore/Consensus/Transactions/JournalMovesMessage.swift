@@ -13,11 +13,6 @@ package struct JournalMovesMessage: DecodablePeerMessage, WireStruct, Equatable 
     package var moves: [KeyMove]
 }
 
-extension KeyMove: WireStruct {
-    package static let layout = WireLayout(
-        Self.init, \.source, \.sourceClock, \.destination, \.version, \.wasAbsent)
-}
-
 extension TransactionAttempt {
     /// Sends a run's moves to this node's journal, and to those of the owners of both keys and of
     /// the commit record. Each link then carries the moves ahead of the writes (rule F7).

@@ -10,28 +10,64 @@ private enum EventTag: UInt8 {
     case move = 6
 }
 
-extension MsgpackWriter {
-    /// Writes a query without its restriction, which only a front end may set.
-    package mutating func write(_ query: ChangeQuery) {
-        writeArray(count: 10)
-        write(query.start == .existing)
-        if case .cursor(let cursor) = query.start { write(cursor) } else { writeNil() }
-        write(binary: query.prefix)
-        write(query.includesValues)
-        write(query.includesExpiries)
-        if let grep = query.grep { write(grep) } else { writeNil() }
-        write(count: query.maxBatchEvents)
-        write(count: query.maxBatchBytes)
-        write(query.selectsMoves)
-        write(query.hidesStampedValues)
+/// A query is encoded without its restriction, which only a front end may set.
+extension ChangeQuery: MsgpackStruct {
+    package static let msgpack = MsgpackLayout(
+        defaults: Self(), required: 8,
+        [
+            .field(\.startsWithExisting),
+            .derived("either a cursor or existing keys", get: \.startCursor) { query, cursor in
+                guard let cursor else { return true }
+                return exchange(&query.start, with: .cursor(cursor)) == .now
+            },
+            .keyPrefix(\.prefix), .field(\.includesValues), .field(\.includesExpiries),
+            .field(\.grep), .field(\.maxBatchEvents), .field(\.maxBatchBytes),
+            .field(\.selectsMoves), .field(\.hidesStampedValues),
+        ])
+
+    private var startsWithExisting: Bool {
+        get { start == .existing }
+        set { start = newValue ? .existing : .now }
     }
 
+    private var startCursor: String? { if case .cursor(let cursor) = start { cursor } else { nil } }
+
+    package func checkBounds() throws(MsgpackError) {
+        guard maxBatchEvents > 0, maxBatchBytes > 0 else {
+            throw .invalid("positive limits for a batch")
+        }
+    }
+}
+
+/// Clients receive a move as msgpack, and peers as a wire value.
+extension KeyMove: MsgpackStruct, WireStruct {
+    package static let (msgpack, layout) = layouts(
+        Self.init, \.source, \.sourceClock, \.destination, \.version, \.wasAbsent)
+}
+
+extension FeedGap: MsgpackStruct {
+    package static let msgpack = MsgpackLayout(Self.init, \.reason, \.partitions)
+
+    package func checkBounds() throws(MsgpackError) { _ = try checked(partitionCount: partitions) }
+}
+
+extension FeedGap.Reason: MsgpackValue { package static let expected = "a known reason for a gap" }
+extension GrepvineChange.Kind: MsgpackValue {
+    package static let expected = "a known kind of change"
+}
+
+private func checked(partitionCount count: Int) throws(MsgpackError) -> Int {
+    guard count <= Partition.count else { throw .invalid("at most \(Partition.count) partitions") }
+    return count
+}
+
+extension MsgpackWriter {
     package mutating func write(_ batch: ChangeBatch) {
         writeArray(count: 5)
         write(batch.stream)
         writeArray(count: batch.events.count)
         for event in batch.events { write(event) }
-        if let cursor = batch.cursor { write(cursor) } else { writeNil() }
+        write(batch.cursor)
         write(batch.isCaughtUp)
         write(count: batch.missingPartitions)
     }
@@ -41,25 +77,10 @@ extension MsgpackWriter {
         case .change(let change):
             begin(.change)
             write(change)
-        case .hit(let hit):
-            begin(.hit)
-            write(hit.list)
-        case .flush(let version):
-            begin(.flush)
-            write(version)
-        case .move(let move):
-            begin(.move)
-            writeArray(count: 5)
-            write(move.source)
-            write(move.sourceClock.rawValue)
-            write(move.destination)
-            write(move.version)
-            write(move.wasAbsent)
-        case .gap(let gap):
-            begin(.gap)
-            writeArray(count: 2)
-            write(gap.reason.rawValue)
-            write(count: gap.partitions)
+        case .hit(let hit): begin(.hit, hit.list)
+        case .flush(let version): begin(.flush, version)
+        case .move(let move): begin(.move, move)
+        case .gap(let gap): begin(.gap, gap)
         case .endOfExisting:
             begin(.endOfExisting)
             writeNil()
@@ -70,8 +91,8 @@ extension MsgpackWriter {
         writeArray(count: 6)
         write(change.key)
         write(change.version)
-        write(UInt64(change.kind.number))
-        write(optional: change.contentType.map { Int($0.rawValue) })
+        write(change.kind)
+        write(change.contentType)
         write(change.expiry)
         if let value = change.value { write(binary: value) } else { writeNil() }
     }
@@ -80,66 +101,35 @@ extension MsgpackWriter {
         writeArray(count: 2)
         write(UInt64(tag.rawValue))
     }
+
+    private mutating func begin(_ tag: EventTag, _ payload: some MsgpackValue) {
+        begin(tag)
+        write(payload)
+    }
 }
 
 extension MsgpackReader {
-    package mutating func readChangeQuery() throws(MsgpackError) -> ChangeQuery {
-        let count = try readArrayCount(upTo: 10)
-        guard count >= 8 else { throw .invalid("an array of at least 8 elements") }
-        var query = ChangeQuery()
-        let includesExisting = try readBool()
-        if try readNilIfPresent() {
-            query.start = includesExisting ? .existing : .now
-        } else {
-            guard !includesExisting else { throw .invalid("either a cursor or existing keys") }
-            query.start = .cursor(try readString())
-        }
-        query.prefix = try readKeyPrefix()
-        query.includesValues = try readBool()
-        query.includesExpiries = try readBool()
-        if try !readNilIfPresent() { query.grep = try readGrepQuery() }
-        query.maxBatchEvents = try readCount()
-        query.maxBatchBytes = try readCount()
-        if count > 8 { query.selectsMoves = try readBool() }
-        if count > 9 { query.hidesStampedValues = try readBool() }
-        guard query.maxBatchEvents > 0, query.maxBatchBytes > 0 else {
-            throw .invalid("positive limits for a batch")
-        }
-        return query
-    }
-
     package mutating func readChangeBatch() throws(MsgpackError) -> ChangeBatch {
         try enterArray(5)
         return ChangeBatch(
             stream: try readUInt(),
             events: try readList { (reader) throws(MsgpackError) in try reader.readChangeEvent() },
-            cursor: try readNilIfPresent() ? nil : try readString(), isCaughtUp: try readBool(),
-            missingPartitions: try readPartitionCount())
+            cursor: try read(), isCaughtUp: try readBool(),
+            missingPartitions: try checked(partitionCount: readCount()))
     }
 
     private mutating func readChangeEvent() throws(MsgpackError) -> ChangeEvent {
         try enterArray(2)
-        switch EventTag(rawValue: try readUInt8()) {
+        switch EventTag(rawValue: try read()) {
         case .change: return .change(try readChange())
         case .hit:
             var hits = HitList()
             try enterArray(1)
             try readHit(into: &hits)
             return .hit(PackedHit(0, of: hits))
-        case .flush: return .flush(try readVersion())
-        case .move:
-            try enterArray(5)
-            return .move(
-                KeyMove(
-                    source: try readUInt(), sourceClock: HybridTimestamp(rawValue: try readUInt()),
-                    destination: try readKey(), version: try readVersion(),
-                    wasAbsent: try readBool()))
-        case .gap:
-            try enterArray(2)
-            guard let reason = FeedGap.Reason(rawValue: try readString()) else {
-                throw .invalid("a known reason for a gap")
-            }
-            return .gap(FeedGap(reason: reason, partitions: try readPartitionCount()))
+        case .flush: return .flush(try read())
+        case .move: return .move(try read())
+        case .gap: return .gap(try read())
         case .endOfExisting:
             guard try readNilIfPresent() else { throw .invalid("nil") }
             return .endOfExisting
@@ -150,11 +140,8 @@ extension MsgpackReader {
 
     private mutating func readChange() throws(MsgpackError) -> GrepvineChange {
         try enterArray(6)
-        return GrepvineChange(
-            key: try readKey(), version: try readVersion(),
-            kind: try readCase("a known kind of change"),
-            contentType: try readNilIfPresent()
-                ? nil : GrepvineContentType(rawValue: try readUInt8()),
-            expiry: try readOptionalTime(), value: try readNilIfPresent() ? nil : try readBytes())
+        return try GrepvineChange(
+            key: read(), version: read(), kind: read(), contentType: read(), expiry: read(),
+            value: readNilIfPresent() ? nil : readBytes())
     }
 }

@@ -67,7 +67,7 @@ extension MsgpackReader {
 
     mutating func readCommandReply(depth: Int = 0) throws(MsgpackError) -> CommandReply {
         try enterArray(2)
-        guard depth < Self.maxReplyDepth, let tag = ReplyTag(rawValue: try readUInt8()) else {
+        guard depth < Self.maxReplyDepth, let tag = ReplyTag(rawValue: try read()) else {
             throw .invalid("a command reply")
         }
         switch tag {
@@ -81,7 +81,7 @@ extension MsgpackReader {
         case .bytes: return .bytes(try readBytes())
         case .error:
             try enterArray(2)
-            let code: CommandReply.ErrorCode = try readCase("an error code")
+            let code: CommandReply.ErrorCode = try read()
             return .error(try readString(), code)
         case .status: return .status(try readString())
         case .double: return .double(Double(bitPattern: try readUInt()))
@@ -103,3 +103,5 @@ extension MsgpackReader {
         }
     }
 }
+
+extension CommandReply.ErrorCode: MsgpackValue { package static let expected = "an error code" }

@@ -79,11 +79,11 @@ package struct HandshakeWelcome: Hashable, Sendable {
     package var epoch: UInt64
     /// Whether the node spills no values to disk. If so, it need not serve reads to know which keys
     /// are in use, and a client may read from any replica.
-    package var keepsAllInMemory = false
+    package var keepsAllInMemory: Bool
 
     package init(
         protocolVersion: UInt16, cluster: String, clusterID: NodeID?, node: NodeID, name: String,
-        epoch: UInt64
+        epoch: UInt64, keepsAllInMemory: Bool = false
     ) {
         self.protocolVersion = protocolVersion
         self.cluster = cluster
@@ -91,6 +91,7 @@ package struct HandshakeWelcome: Hashable, Sendable {
         self.node = node
         self.name = name
         self.epoch = epoch
+        self.keepsAllInMemory = keepsAllInMemory
     }
 }
 
@@ -131,80 +132,44 @@ extension GrepvineError.Code {
     package static let unsupportedProtocol = GrepvineError.Code(rawValue: "unsupported-protocol")
 }
 
-extension HandshakeHello: MsgpackMessage {
-    package func write(to writer: inout MsgpackWriter) {
-        writer.writeArray(count: 11)
-        writer.write(UInt64(protocols.lowerBound))
-        writer.write(UInt64(protocols.upperBound))
-        writer.write(UInt64(role.rawValue))
-        writer.write(cluster)
-        writer.write(clusterID)
-        writer.write(node)
-        writer.write(bootEpoch)
-        writer.write(name)
-        if let credentials {
-            writer.writeArray(count: 2)
-            if let user = credentials.user { writer.write(user) } else { writer.writeNil() }
-            writer.write(binary: credentials.secret)
-        } else {
-            writer.writeNil()
-        }
-        if let address { writer.write(address) } else { writer.writeNil() }
-        writer.write(isNoTouch)
+extension HandshakeHello: MsgpackStruct, MsgpackMessage {
+    package static let msgpack = MsgpackLayout(
+        defaults: Self(role: .client, cluster: "", name: ""), required: 8,
+        [
+            .field(\.lowestProtocol),
+            .derived("a range of protocol versions", get: \.protocols.upperBound) {
+                hello, highest in
+                guard highest >= hello.lowestProtocol else { return false }
+                hello.protocols = hello.lowestProtocol...highest
+                return true
+            },
+            .field(\.role), .field(\.cluster), .field(\.clusterID), .field(\.node),
+            .field(\.bootEpoch), .field(\.name), .field(\.credentials), .field(\.address),
+            .field(\.optionalNoTouch),
+        ])
+
+    private var lowestProtocol: UInt16 {
+        get { protocols.lowerBound }
+        set { protocols = newValue...newValue }
     }
 
-    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
-        let count = try reader.readArrayCount(upTo: 11)
-        guard count >= 8 else { throw .invalid("a hello with at least 8 fields") }
-        let lowest = try reader.readUInt16()
-        let highest = try reader.readUInt16()
-        guard lowest <= highest else { throw .invalid("a range of protocol versions") }
-        let role: Role = try reader.readCase("a client or node role")
-        var hello = HandshakeHello(
-            protocols: lowest...highest, role: role, cluster: try reader.readString(),
-            clusterID: try reader.readOptionalNodeID(),
-            node: try reader.readOptionalNodeID(), bootEpoch: try reader.readUInt(),
-            name: try reader.readString())
-        if count > 8, try !reader.readNilIfPresent() {
-            try reader.enterArray(2)
-            let user = try reader.readNilIfPresent() ? nil : try reader.readString()
-            hello.credentials = Credentials(user: user, secret: try reader.readBytes())
-        }
-        if count > 9, try !reader.readNilIfPresent() {
-            hello.address = try reader.readAddress()
-        }
-        if count > 10, try !reader.readNilIfPresent() { hello.isNoTouch = try reader.readBool() }
-        return hello
+    /// A sender may write nil for an optional field.
+    private var optionalNoTouch: Bool? {
+        get { isNoTouch }
+        set { isNoTouch = newValue == true }
     }
 }
 
-extension HandshakeWelcome: MsgpackMessage {
-    package func write(to writer: inout MsgpackWriter) {
-        writer.writeArray(count: 7)
-        writer.write(UInt64(protocolVersion))
-        writer.write(cluster)
-        writer.write(clusterID)
-        writer.write(node)
-        writer.write(name)
-        writer.write(epoch)
-        writer.write(keepsAllInMemory)
-    }
-
-    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
-        try reader.enterArray(7)
-        var welcome = HandshakeWelcome(
-            protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
-            clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
-            name: try reader.readString(), epoch: try reader.readUInt())
-        welcome.keepsAllInMemory = try reader.readBool()
-        return welcome
-    }
+extension HandshakeHello.Role: MsgpackValue {
+    package static let expected = "a client or node role"
 }
 
-extension GrepvineError: MsgpackMessage {
-    package func write(to writer: inout MsgpackWriter) { writer.write(self) }
+extension Credentials: MsgpackStruct {
+    package static let msgpack = MsgpackLayout(Self.init(user:secret:), \.user, \.secret)
+}
 
-    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
-        try reader.readFailure()
-    }
+extension HandshakeWelcome: MsgpackStruct, MsgpackMessage {
+    package static let msgpack = MsgpackLayout(
+        Self.init(protocolVersion:cluster:clusterID:node:name:epoch:keepsAllInMemory:),
+        \.protocolVersion, \.cluster, \.clusterID, \.node, \.name, \.epoch, \.keepsAllInMemory)
 }

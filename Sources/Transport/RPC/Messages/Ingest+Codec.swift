@@ -1,7 +1,6 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
-/// The wire encoding of batches of documents and of their results. The system record of an
-/// idempotent request stores a result, so its format must stay readable.
+/// The wire encoding of batches of documents.
 extension MsgpackWriter {
     mutating func write(_ batch: IngestBatch) {
         writeArray(count: 9)
@@ -27,22 +26,6 @@ extension MsgpackWriter {
         }
         write(binary: table.bytes)
     }
-
-    mutating func write(_ result: IngestResult) {
-        writeArray(count: result.failure == nil ? 3 : 5)
-        write(count: result.stored)
-        write(count: result.rejected)
-        writeArray(count: result.errors.count)
-        for error in result.errors {
-            writeArray(count: 3)
-            write(count: error.line)
-            write(error.code)
-            write(error.reason)
-        }
-        guard let failure = result.failure else { return }
-        write(count: result.unconfirmed)
-        write(failure)
-    }
 }
 
 extension MsgpackReader {
@@ -51,10 +34,9 @@ extension MsgpackReader {
         let prefix = try readBytes()
         let keys: IngestBatch.Keys =
             try readBool() ? .generated(stem: try readBytes()) : .field(try readBytes())
-        return IngestBatch(
-            prefix: prefix, keys: keys, expiration: try readExpiration(),
-            consistency: try readConsistency(), acceptsRecords: try readBool(),
-            isText: try readBool(), documents: try readDocuments())
+        return try IngestBatch(
+            prefix: prefix, keys: keys, expiration: read(), consistency: read(),
+            acceptsRecords: readBool(), isText: readBool(), documents: readDocuments())
     }
 
     private mutating func readDocuments() throws(MsgpackError) -> DocumentBuffer {
@@ -72,21 +54,34 @@ extension MsgpackReader {
         }
         return documents
     }
+}
 
-    mutating func readIngestResult() throws(MsgpackError) -> IngestResult {
-        let count = try readArrayCount(upTo: 5)
-        guard count == 3 || count == 5 else { throw .invalid("an array of 3 or 5 elements") }
-        var result = IngestResult(
-            stored: try readCount(), rejected: try readCount(),
-            errors: try readList { (reader) throws(MsgpackError) in
-                try reader.enterArray(3)
-                return IngestError(
-                    line: try reader.readCount(), code: try reader.readString(),
-                    reason: try reader.readString())
-            })
-        guard count == 5 else { return result }
-        result.unconfirmed = try readCount()
-        if try !readNilIfPresent() { result.failure = try readFailure() }
-        return result
+/// The system record of an idempotent request stores a result, so its format must stay readable.
+/// Only a result with a failure has the last two fields.
+extension IngestResult: MsgpackStruct {
+    package static let msgpack = MsgpackLayout(
+        defaults: Self(),
+        [
+            .field(\.stored), .field(\.rejected), .field(\.firstErrors), .field(\.unconfirmed),
+            .field(\.failure),
+        ])
+
+    private var firstErrors: [IngestError] {
+        get { errors }
+        set { add(Self(errors: newValue)) }
     }
+
+    package func write(to writer: inout MsgpackWriter) {
+        write(to: &writer, fields: failure == nil ? 3 : 5)
+    }
+
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        let count = try reader.readArrayCount(upTo: 5)
+        guard count == 3 || count == 5 else { throw .invalid("an array of 3 or 5 elements") }
+        return try read(from: &reader, fields: count)
+    }
+}
+
+extension IngestError: MsgpackStruct {
+    package static let msgpack = MsgpackLayout(Self.init, \.line, \.code, \.reason)
 }

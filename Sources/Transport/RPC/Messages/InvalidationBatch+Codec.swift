@@ -6,12 +6,7 @@ extension MsgpackWriter {
     mutating func write(_ batch: InvalidationBatch) {
         writeArray(count: 3)
         write(batch.sequence)
-        if batch.dropsAll {
-            writeNil()
-        } else {
-            writeArray(count: batch.keys.count)
-            for key in batch.keys { write(key) }
-        }
+        write(batch.dropsAll ? nil : batch.keys)
         write(Int64((batch.currentAt / .microseconds(1)).rounded(.down)))
     }
 }
@@ -21,9 +16,7 @@ extension MsgpackReader {
         try enterArray(3)
         var batch = InvalidationBatch(sequence: try readUInt(), currentAt: .zero)
         batch.dropsAll = try readNilIfPresent()
-        if !batch.dropsAll {
-            batch.keys = try readList { (reader) throws(MsgpackError) in try reader.readKey() }
-        }
+        if !batch.dropsAll { batch.keys = try read() }
         let microseconds = try readInt()
         guard microseconds.magnitude < 1 << 40 else { throw .invalid("a time within 12 days") }
         batch.currentAt = .microseconds(microseconds)

@@ -51,11 +51,7 @@ extension JobSpecification: WireMessage {
     }
 
     private static func query(_ bytes: [UInt8]) -> GrepQuery? {
-        try? bytes.withUnsafeBytes {
-            try decodeMessage($0) { (reader) throws(MsgpackError) in
-                try reader.readStoredGrepQuery()
-            }
-        }
+        try? bytes.withUnsafeBytes { try decodeMessage($0, GrepQuery.readStored) }
     }
 }
 
@@ -94,14 +90,16 @@ extension JobCounts: WireStruct {
         \.unrecognized)
 }
 
-extension JobError: WireStruct {
-    package static let layout = WireLayout(Self.init, \.worker, \.code, \.message, \.count)
+extension JobError: WireStruct, MsgpackStruct {
+    package static let (msgpack, layout) = layouts(Self.init, \.worker, \.code, \.message, \.count)
+    package static let isExtensible = false
 }
 
 extension JobIndex: WireStruct, WireMessage {
     package static let layout = WireLayout(Self.init(entries:), \.entries)
 }
 
-extension JobIndex.Entry: WireStruct {
-    package static let layout = WireLayout(Self.init, \.id, \.owner, \.time, \.isFinished)
+extension JobIndex.Entry: WireStruct, MsgpackStruct {
+    package static let (msgpack, layout) = layouts(Self.init, \.id, \.owner, \.time, \.isFinished)
+    package static let isExtensible = false
 }

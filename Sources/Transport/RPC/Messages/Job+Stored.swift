@@ -23,14 +23,7 @@ extension JobSpecification {
 extension JobIndex {
     package init(stored bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            guard try reader.nextKind() == .array else { return try JobIndex.read(from: &reader) }
-            return JobIndex(
-                entries: try reader.readList { (reader) throws(MsgpackError) in
-                    try reader.enterArray(exactly: 4)
-                    return Entry(
-                        id: try reader.readString(), owner: try reader.readString(),
-                        time: try reader.readTime(), isFinished: try reader.readBool())
-                })
+            try reader.nextKind() == .array ? JobIndex(entries: reader.read()) : reader.read()
         }
     }
 }
@@ -41,23 +34,17 @@ extension MsgpackReader {
         let id = try readString()
         let specification = try readSpecification()
         let owner = JobOwner(
-            name: try readString(), generation: try readNilIfPresent() ? nil : try readUInt(),
+            name: try readString(), generation: try read(),
             epoch: try readUInt(), searchScope: try readScope(), writeScope: try readScope())
-        let createdAt = try readTime()
-        let updatedAt = try readTime()
+        let createdAt = try read(GrepvineTime.self)
+        let updatedAt = try read(GrepvineTime.self)
         guard let state = Job.State(rawValue: try readString()) else {
             throw .invalid("the state of a job")
         }
         let parts = try readList { (reader) throws(MsgpackError) in try reader.readPart() }
-        let errors = try readList { (reader) throws(MsgpackError) in
-            try reader.enterArray(exactly: 4)
-            return JobError(
-                worker: try reader.readString(), code: try reader.readString(),
-                message: try reader.readString(), count: try reader.readCount())
-        }
         let job = Job(
             id: id, specification, owner: owner, createdAt: createdAt, updatedAt: updatedAt,
-            state: state, parts: parts, errors: errors)
+            state: state, parts: parts, errors: try read())
         guard job.isValid, parts.allSatisfy(\.isValid) else { throw .invalid("a consistent job") }
         return job
     }
@@ -67,11 +54,10 @@ extension MsgpackReader {
         let kind = try readUInt()
         switch (kind, count) {
         case (1, 5), (3, 5):
-            let query = try readStoredGrepQuery()
+            let query = try GrepQuery.readStored(from: &self)
             let action: GrepJob.Action =
                 try readNilIfPresent() ? .delete : .expire(.milliseconds(try readInt()))
-            let cutoff = try readNilIfPresent() ? nil : HybridTimestamp(rawValue: try readUInt())
-            var job = GrepJob(query, action, cutoff: cutoff, expectedCount: try readOptionalCount())
+            var job = GrepJob(query, action, cutoff: try read(), expectedCount: try read())
             job.isRedacted = kind == 3
             return .grep(job)
         case (2, 5):
@@ -79,9 +65,7 @@ extension MsgpackReader {
                 ImportJob(
                     name: try readString(), size: try readCount(), fingerprint: try readString(),
                     partSize: try readCount()))
-        case (4, 2):
-            return .compact(
-                try readList { (reader) throws(MsgpackError) in try reader.readNodeID() })
+        case (4, 2): return .compact(try read())
         default: throw .invalid("the kind of a job")
         }
     }
@@ -91,13 +75,13 @@ extension MsgpackReader {
         let start = try readCount()
         var part = JobPart(range: start..<start + (try readCount()))
         part.cursor = try readCount()
-        part.state = try readCase("the state of a part")
+        part.state = try read()
         part.worker = try readString()
         part.token = try readUInt()
-        part.availableAt = try readTime()
+        part.availableAt = try read()
         part.attempts = try readCount()
         part.failures = try readCount()
-        let counts = try readList { (reader) throws(MsgpackError) in try reader.readCount() }
+        let counts = try read([Int].self)
         guard counts.count == 5 || counts.count == 6 else { throw .invalid("the counts of a part") }
         part.counts = JobCounts(
             applied: counts[0], skipped: counts[1], rejected: counts[2], lines: counts[3],
@@ -112,11 +96,9 @@ extension MsgpackReader {
                 try reader.enterArray(exactly: 2)
                 return KeyScope.Entry(
                     pattern: KeyPattern(try reader.readBytes()),
-                    databases: DatabaseSet(rawValue: try reader.readUInt16()))
+                    databases: DatabaseSet(rawValue: try reader.read()))
             })
     }
-
-    fileprivate mutating func readTime() throws(MsgpackError) -> GrepvineTime {
-        GrepvineTime(milliseconds: try readInt())
-    }
 }
+
+extension JobPart.State: MsgpackValue { package static let expected = "the state of a part" }

@@ -95,21 +95,15 @@ extension Request {
             writer.write(isTransaction)
         case .subscription(let request): writer.write(.subscription, request)
         case .trackedGet(let key, let atLeast):
-            writer.begin(.trackedGet)
-            writer.write(key)
+            writer.begin(.trackedGet, key)
             writer.write(atLeast)
         case .invalidations(let sequence, let hits):
             writer.begin(.invalidations, sequence)
-            writer.writeArray(count: hits.count)
-            for key in hits { writer.write(key) }
-        case .grep(let query):
-            writer.begin(.grep)
-            writer.write(query)
+            writer.write(hits)
+        case .grep(let query): writer.begin(.grep, query)
         case .grepNext(let stream): writer.begin(.grepNext, stream)
         case .grepCancel(let stream): writer.begin(.grepCancel, stream)
-        case .changes(let query):
-            writer.begin(.changes)
-            writer.write(query)
+        case .changes(let query): writer.begin(.changes, query)
         case .changesNext(let stream): writer.begin(.changesNext, stream)
         case .changesCancel(let stream): writer.begin(.changesCancel, stream)
         case .statistics(let query):
@@ -117,12 +111,8 @@ extension Request {
             writer.write(binary: query.prefix)
             writer.write(count: query.limit)
             writer.write(query.includesSizes)
-        case .prefixRule(let key):
-            writer.begin(.prefixRule)
-            writer.write(key)
-        case .explain(let key):
-            writer.begin(.explain)
-            writer.write(key)
+        case .prefixRule(let key): writer.begin(.prefixRule, key)
+        case .explain(let key): writer.begin(.explain, key)
         case .topology: writer.begin(.topology)
         case .members: writer.begin(.members)
         case .settings: writer.begin(.settings)
@@ -151,7 +141,7 @@ extension Request {
 
     private init(from reader: inout MsgpackReader) throws(MsgpackError) {
         let count = try reader.readArrayCount()
-        guard let opcode = Opcode(rawValue: try reader.readUInt8()) else {
+        guard let opcode = Opcode(rawValue: try reader.read()) else {
             throw .invalid("a request opcode")
         }
         guard count >= opcode.elementCount else {
@@ -162,23 +152,21 @@ extension Request {
         switch opcode {
         case .get:
             self = .get(
-                try reader.readKey(), try reader.readConsistency(),
-                atLeast: try reader.readOptionalVersion(),
+                try reader.read(), try reader.read(), atLeast: try reader.read(),
                 mode: unreadCount > 0 ? try Self.readMode(from: &reader) : .value)
             unreadCount = max(0, unreadCount - 1)
         case .set: self = try Self.readSet(from: &reader)
         case .delete:
             self = .delete(
-                try reader.readKey(), try reader.readConsistency(),
-                retrying: try reader.readOptionalVersion(),
-                reportsExistence: unreadCount > 0 ? try Self.readReportsExistence(&reader) : true)
+                try reader.read(), try reader.read(), retrying: try reader.read(),
+                reportsExistence: unreadCount > 0 ? try reader.read(Bool?.self) ?? true : true)
             unreadCount = max(0, unreadCount - 1)
         case .expire:
-            let key = try reader.readKey()
-            let level = try reader.readConsistency()
-            self = .expire(key, try reader.readExpiration(), level)
+            let key = try reader.read(GrepvineKey.self)
+            let level = try reader.read(GrepvineConsistency?.self)
+            self = .expire(key, try reader.read(), level)
         case .atomic:
-            let key = try reader.readKey()
+            let key = try reader.read(GrepvineKey.self)
             let command = AtomicCommand(try Self.readCommand(from: &reader))
             // The validator cannot count the arguments inside a batch.
             guard command.argumentCount <= MsgpackValidator.defaultLimit else {
@@ -190,13 +178,13 @@ extension Request {
             self = .commands(commands, isTransaction: try reader.readBool())
         case .subscription: self = .subscription(try reader.decode(limit: limit))
         case .trackedGet:
-            self = .trackedGet(try reader.readKey(), atLeast: try reader.readOptionalVersion())
+            self = .trackedGet(try reader.read(), atLeast: try reader.read())
         case .invalidations:
             self = .invalidations(after: try reader.readUInt(), hits: try Self.readHits(&reader))
-        case .grep: self = .grep(try reader.readGrepQuery())
+        case .grep: self = .grep(try reader.read())
         case .grepNext: self = .grepNext(stream: try reader.readUInt())
         case .grepCancel: self = .grepCancel(stream: try reader.readUInt())
-        case .changes: self = .changes(try reader.readChangeQuery())
+        case .changes: self = .changes(try reader.read())
         case .changesNext: self = .changesNext(stream: try reader.readUInt())
         case .changesCancel: self = .changesCancel(stream: try reader.readUInt())
         case .statistics:
@@ -206,8 +194,8 @@ extension Request {
                 StatisticsQuery(prefix: prefix, limit: limit, includesSizes: try reader.readBool()))
         case .topology: self = .topology
         case .members: self = .members
-        case .prefixRule: self = .prefixRule(try reader.readKey())
-        case .explain: self = .explain(try reader.readKey())
+        case .prefixRule: self = .prefixRule(try reader.read())
+        case .explain: self = .explain(try reader.read())
         case .settings: self = .settings
         case .flush: self = .flush
         case .condition: self = .health
@@ -227,13 +215,7 @@ extension Request {
     /// Any mode but `header` is served with the whole value.
     private static func readMode(from reader: inout MsgpackReader) throws(MsgpackError) -> ReadMode
     {
-        try reader.readNilIfPresent() ? .value : ReadMode(rawValue: reader.readUInt8()) ?? .value
-    }
-
-    private static func readReportsExistence(_ reader: inout MsgpackReader) throws(MsgpackError)
-        -> Bool
-    {
-        try reader.readNilIfPresent() ? true : reader.readBool()
+        try reader.readNilIfPresent() ? .value : ReadMode(rawValue: reader.read()) ?? .value
     }
 
     private static func readHits(_ reader: inout MsgpackReader) throws(MsgpackError)
@@ -244,7 +226,7 @@ extension Request {
             throw .invalid("at most \(InvalidationPoll.maxHits) hits")
         }
         var hits: [GrepvineKey] = []
-        for _ in 0..<count { hits.append(try reader.readKey()) }
+        for _ in 0..<count { hits.append(try reader.read()) }
         return hits
     }
 
@@ -260,13 +242,12 @@ extension Request {
     }
 
     private static func readSet(from reader: inout MsgpackReader) throws(MsgpackError) -> Request {
-        let key = try reader.readKey()
-        let level = try reader.readConsistency()
+        let key = try reader.read(GrepvineKey.self)
+        let level = try reader.read(GrepvineConsistency?.self)
         let value = try reader.readBytes()
-        let contentType = GrepvineContentType(rawValue: try reader.readUInt8())
+        let contentType = GrepvineContentType(rawValue: try reader.read())
         return .set(
-            key, value: value, contentType, try reader.readExpiration(), level,
-            retrying: try reader.readOptionalVersion())
+            key, value: value, contentType, try reader.read(), level, retrying: try reader.read())
     }
 }
 
@@ -290,8 +271,8 @@ extension MsgpackWriter {
         write(level)
     }
 
-    fileprivate mutating func begin(_ opcode: Request.Opcode, _ stream: UInt64) {
+    fileprivate mutating func begin(_ opcode: Request.Opcode, _ first: some MsgpackValue) {
         begin(opcode)
-        write(stream)
+        write(first)
     }
 }

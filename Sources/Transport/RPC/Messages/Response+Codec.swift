@@ -39,33 +39,23 @@ extension Response {
     /// allocating.
     package func encode(into writer: inout MsgpackWriter) {
         switch self {
-        case .entry(let entry):
-            writer.begin(.entry)
-            if let entry { writer.write(entry) } else { writer.writeNil() }
-        case .tracked(let entry):
-            writer.begin(.tracked)
-            if let entry { writer.write(entry) } else { writer.writeNil() }
+        case .entry(let entry): writer.begin(.entry, entry)
+        case .tracked(let entry): writer.begin(.tracked, entry)
         case .invalidations(let batch):
             writer.begin(.invalidations)
             writer.write(batch)
-        case .written(let receipt):
-            writer.begin(.written)
-            writer.write(receipt)
+        case .written(let receipt): writer.begin(.written, receipt)
         case .atomic(let reply, let version):
             writer.begin(.commandReply)
             writer.writeArray(count: 2)
             writer.write(reply)
             writer.write(version)
-        case .hits(let batch):
-            writer.begin(.hits)
-            writer.write(batch)
+        case .hits(let batch): writer.begin(.hits, batch)
         case .changes(let batch):
             writer.begin(.changes)
             writer.write(batch)
         case .statistics(let statistics): writer.write(.statistics, statistics)
-        case .topology(let topology):
-            writer.begin(.topology)
-            topology.write(to: &writer)
+        case .topology(let topology): writer.begin(.topology, topology)
         case .members(let members): writer.write(.members, members)
         case .prefixRule(let rule): writer.write(.prefixRule, rule)
         case .explanation(let explanation): writer.write(.explanation, explanation)
@@ -76,14 +66,10 @@ extension Response {
         case .health(let condition): writer.write(.condition, condition)
         case .job(let report): writer.write(.job, report)
         case .topologyReport(let report): writer.write(.topologyReport, report)
-        case .ingested(let result):
-            writer.begin(.ingested)
-            writer.write(result)
+        case .ingested(let result): writer.begin(.ingested, result)
         case .stopCheck(let reasons): writer.write(.stopCheck, reasons)
         case .access(let report): writer.write(.access, report)
-        case .failure(let failure):
-            writer.begin(.failure)
-            writer.write(failure)
+        case .failure(let failure): writer.begin(.failure, failure)
         }
     }
 
@@ -92,7 +78,7 @@ extension Response {
         let limit = max(bytes.count, MsgpackValidator.defaultLimit)
         self = try decodeMessage(bytes, limit: limit) { (reader) throws(MsgpackError) in
             try reader.enterArray(2)
-            guard let tag = Tag(rawValue: try reader.readUInt8()) else {
+            guard let tag = Tag(rawValue: try reader.read()) else {
                 throw .invalid("a response tag")
             }
             return try Response(tag, from: &reader)
@@ -101,17 +87,17 @@ extension Response {
 
     private init(_ tag: Tag, from reader: inout MsgpackReader) throws(MsgpackError) {
         switch tag {
-        case .entry: self = .entry(try reader.readNilIfPresent() ? nil : try reader.readEntry())
-        case .tracked: self = .tracked(try reader.readNilIfPresent() ? nil : try reader.readEntry())
+        case .entry: self = .entry(try reader.read())
+        case .tracked: self = .tracked(try reader.read())
         case .invalidations: self = .invalidations(try reader.readInvalidationBatch())
-        case .written: self = .written(try reader.readReceipt())
+        case .written: self = .written(try reader.read())
         case .commandReply:
             try reader.enterArray(2)
-            self = .atomic(try reader.readCommandReply(), try reader.readVersion())
-        case .hits: self = .hits(try reader.readGrepBatch())
+            self = .atomic(try reader.readCommandReply(), try reader.read())
+        case .hits: self = .hits(try reader.read())
         case .changes: self = .changes(try reader.readChangeBatch())
         case .statistics: self = .statistics(try reader.decode())
-        case .topology: self = .topology(try Topology.read(from: &reader))
+        case .topology: self = .topology(try reader.read())
         case .members: self = .members(try reader.decode())
         case .prefixRule: self = .prefixRule(try reader.decode())
         case .explanation: self = .explanation(try reader.decode())
@@ -122,10 +108,10 @@ extension Response {
         case .condition: self = .health(try reader.decode())
         case .job: self = .job(try reader.decode())
         case .topologyReport: self = .topologyReport(try reader.decode())
-        case .ingested: self = .ingested(try reader.readIngestResult())
+        case .ingested: self = .ingested(try reader.read())
         case .stopCheck: self = .stopCheck(reasons: try reader.decode())
         case .access: self = .access(try reader.decode())
-        case .failure: self = .failure(try reader.readFailure())
+        case .failure: self = .failure(try reader.read())
         }
     }
 }
@@ -141,38 +127,44 @@ extension MsgpackWriter {
         write(UInt64(tag.rawValue))
     }
 
-    package mutating func write(_ entry: StoredEntry) {
-        writeArray(count: 6)
-        write(binary: entry.value)
-        write(UInt64(entry.contentType.rawValue))
-        write(entry.version)
-        write(entry.expiry)
-        write(entry.mayBeStale)
-        write(entry.stamp)
-    }
-
-    package mutating func write(_ receipt: GrepvineWriteReceipt) {
-        writeArray(count: 4)
-        write(receipt.version)
-        write(count: receipt.acks)
-        write(count: receipt.owners)
-        write(receipt.existed)
+    fileprivate mutating func begin(_ tag: Response.Tag, _ payload: some MsgpackValue) {
+        begin(tag)
+        write(payload)
     }
 }
 
-extension MsgpackReader {
-    package mutating func readEntry() throws(MsgpackError) -> StoredEntry {
-        try enterArray(6)
-        return StoredEntry(
-            value: try readBytes(), contentType: GrepvineContentType(rawValue: try readUInt8()),
-            version: try readVersion(), expiry: try readOptionalTime(),
-            mayBeStale: try readBool(), stamp: try readUInt())
+extension StoredEntry: MsgpackValue {
+    package func write(to writer: inout MsgpackWriter) {
+        writer.writeArray(count: 6)
+        writer.write(binary: value)
+        writer.write(contentType)
+        writer.write(version)
+        writer.write(expiry)
+        writer.write(mayBeStale)
+        writer.write(stamp)
     }
 
-    package mutating func readReceipt() throws(MsgpackError) -> GrepvineWriteReceipt {
-        try enterArray(4)
-        return GrepvineWriteReceipt(
-            version: try readVersion(), acks: try readCount(), owners: try readCount(),
-            existed: try readBool())
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        try reader.enterArray(6)
+        return try Self(
+            value: reader.readBytes(), contentType: reader.read(), version: reader.read(),
+            expiry: reader.read(), mayBeStale: reader.readBool(), stamp: reader.readUInt())
+    }
+}
+
+extension GrepvineWriteReceipt: MsgpackValue {
+    package func write(to writer: inout MsgpackWriter) {
+        writer.writeArray(count: 4)
+        writer.write(version)
+        writer.write(count: acks)
+        writer.write(count: owners)
+        writer.write(existed)
+    }
+
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        try reader.enterArray(4)
+        return try Self(
+            version: reader.read(), acks: reader.readCount(), owners: reader.readCount(),
+            existed: reader.readBool())
     }
 }

@@ -10,38 +10,32 @@ extension Topology: MsgpackMessage {
         writer.write(clusterID)
         writer.write(epoch)
         writer.write(count: replicas)
-        writer.writeArray(count: members.count)
-        for member in members { writer.write(member) }
+        writer.write(members)
         writer.write(binary: PackedUInt16.encode(owners.indexes))
         writer.write(binary: PackedUInt16.encode(owners.lengths))
-        writer.writeArray(count: members.count)
-        for member in members { writer.write(member.process) }
+        writer.write(members.map(\.process))
         // Every move sends a topology, and at eight bytes each, these epochs would be half of it.
         var rebalance = rebalance
         let changedAt = exchange(&rebalance.changedAt, with: [])
         rebalance.write(to: &writer)
         settings.write(to: &writer)
-        writer.writeArray(count: changedAt.count)
-        for epoch in changedAt { writer.write(epoch) }
+        writer.write(changedAt)
     }
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Topology {
         try reader.enterArray(exactly: 11)
         let cluster = try reader.readString()
-        let clusterID = try reader.readNodeID()
+        let clusterID = try reader.read(NodeID.self)
         let epoch = try reader.readUInt()
         let replicas = try reader.readCount()
-        var members = try reader.readList { (reader) throws(MsgpackError) in try reader.readMember()
-        }
+        var members = try reader.read([Member].self)
         let indexes = try reader.readPackedNumbers()
         let owners = OwnerTable(indexes: indexes, lengths: try reader.readPackedNumbers())
         try reader.enterArray(exactly: members.count)
         for index in members.indices { members[index].process = try reader.readString() }
         var rebalance = try RebalanceState.read(from: &reader)
         let settings = try ClusterSettings.read(from: &reader)
-        rebalance.changedAt = try reader.readList { (reader) throws(MsgpackError) in
-            try reader.readUInt()
-        }
+        rebalance.changedAt = try reader.read()
         // Each of these is incremented later.
         let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
         guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
@@ -55,29 +49,11 @@ extension Topology: MsgpackMessage {
     }
 }
 
-extension MsgpackWriter {
-    package mutating func write(_ member: Member) {
-        writeArray(count: 10)
-        write(member.id)
-        write(member.name)
-        write(member.address)
-        write(UInt64(member.respPort))
-        write(UInt64(member.httpPort))
-        write(member.bootEpoch)
-        write(member.zone)
-        write(member.host)
-        write(UInt64(member.weight))
-        write(UInt64(member.state.rawValue))
-    }
+extension Member: MsgpackStruct {
+    package static let msgpack = MsgpackLayout(
+        Self.init, \.id, \.name, \.address, \.respPort, \.httpPort, \.bootEpoch, \.zone, \.host,
+        \.weight, \.state)
+    package static let isExtensible = false
 }
 
-extension MsgpackReader {
-    package mutating func readMember() throws(MsgpackError) -> Member {
-        try enterArray(exactly: 10)
-        return Member(
-            id: try readNodeID(), name: try readString(), address: try readAddress(),
-            respPort: try readUInt16(), httpPort: try readUInt16(), bootEpoch: try readUInt(),
-            zone: try readString(), host: try readString(), weight: try readUInt16(),
-            state: try readCase("a member state"))
-    }
-}
+extension Member.State: MsgpackValue { package static let expected = "a member state" }
