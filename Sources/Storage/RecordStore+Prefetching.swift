@@ -39,20 +39,20 @@ extension RecordStore {
     /// - Parameter items: Returns the items for a stage, numbered from 4 (first) down to 1 (last).
     @inline(__always)
     private func prefetch(_ items: (Int) -> UnsafeBufferPointer<Prefetch>) {
-        for item in items(4) { grepvine_prefetch(index.tables + item.hash.tableNumber) }
-        for item in items(3) { index.prefetchDirectory(item.hash) }
-        for item in items(2) { index.prefetch(item.hash) }
+        for item in items(4) { grepvine_prefetch(table.index.tables + item.hash.tableNumber) }
+        for item in items(3) { table.index.prefetchDirectory(item.hash) }
+        for item in items(2) { table.index.prefetch(item.hash) }
         for item in items(1) {
-            if item.use == .write { counters.prefetchDigest(item.hash) }
-            guard let found = index.likelyAddress(item.hash) else { continue }
-            segments.bases.prefetchHeader(at: found)
-            if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 111) }
+            if item.use == .write { table.counters.prefetchDigest(item.hash) }
+            guard let found = table.index.likelyAddress(item.hash) else { continue }
+            table.segments.bases.prefetchHeader(at: found)
+            if item.use != .version { grepvine_prefetch(table.segments.bases.pointer(found) + 111) }
             if item.use == .write {
-                segments.prefetchDeadBit(of: found)
+                table.segments.prefetchDeadBit(of: found)
             } else if item.use != .version, savedBytes > 0 {
                 // Unlike a copy, decompression waits for one cache line after the other.
                 for line in 1...3 {
-                    grepvine_prefetch(segments.bases.pointer(found) + 111 + 64 * line)
+                    grepvine_prefetch(table.segments.bases.pointer(found) + 111 + 64 * line)
                 }
             }
         }

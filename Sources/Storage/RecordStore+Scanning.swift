@@ -33,13 +33,13 @@ extension RecordStore {
         var seen = 0
         while true {
             if let end, position >= end { return nil }
-            let (page, next) = index.pageRange(at: position)
+            let (page, next) = table.index.pageRange(at: position)
             let entries = sortedEntries(of: page, from: position, selecting: prefixes)
             budget -= Int(page.count)
             var shouldContinue = true
             for (number, entry) in entries.enumerated() {
                 if !shouldContinue, entry.hash != entries[number - 1].hash { return entry.hash }
-                shouldContinue = visit(segments.bases.record(entry.address)) && shouldContinue
+                shouldContinue = visit(table.segments.bases.record(entry.address)) && shouldContinue
             }
             seen += entries.count
             guard let next, end.map({ next < $0 }) ?? true else { return nil }
@@ -54,12 +54,12 @@ extension RecordStore {
         guard let slots = page.slots else { return [] }
         var entries: [(hash: UInt64, address: RecordAddress)] = []
         if prefixes == nil { entries.reserveCapacity(Int(page.count)) }
-        page.prefetchRecords(segments.bases)
+        page.prefetchRecords(table.segments.bases)
         for number in 0..<page.slotCount where slots[number] != 0 {
             let address = RecordAddress(slot: slots[number])
-            let record = segments.bases.record(address)
+            let record = table.segments.bases.record(address)
             guard prefixes?.matches(record.key) ?? true else { continue }
-            let hash = index.hash(of: record).bits
+            let hash = table.index.hash(of: record).bits
             if hash >= start { entries.append((hash, address)) }
         }
         entries.sort { $0.hash < $1.hash }
@@ -69,9 +69,7 @@ extension RecordStore {
     /// Visits every record of a partition in no particular order, in one scan of the partition's
     /// index.
     package func forEachRecord(in partition: Partition, _ visit: (RecordView) -> Void) {
-        index.forEachSlot(in: partition, prefetchingFrom: segments.bases) {
-            visit(segments.bases.record(RecordAddress(slot: $0.pointee)))
-        }
+        table.forEachRecord(in: partition, visit)
     }
 
     /// Appends an entry for each record of a partition with a timestamp up to `limit`, and returns
@@ -86,12 +84,12 @@ extension RecordStore {
         forEachRecord(in: partition) { record in
             let version = record.version
             guard version.clock <= limit else { return }
-            let fingerprint = self.fingerprint(of: record)
+            let fingerprint = table.fingerprint(of: record)
             digest.add(fingerprint)
             entries.append(
                 AntiEntropyEntry(
                     name: SketchEntryHasher.of(fingerprint, salt: salt), clock: version.clock,
-                    hash: index.hash(of: record)))
+                    hash: table.index.hash(of: record)))
         }
         costlyInvariant(
             entries.count - start < keys(in: partition) || digest == self.digest(of: partition),
@@ -100,25 +98,19 @@ extension RecordStore {
         return digest
     }
 
-    /// The record's part of its partition's digest.
-    func fingerprint(of record: RecordView) -> (low: UInt64, high: UInt64) {
-        PartitionDigest.fingerprint(
-            key: record.key.bytes, version: record.version, secret: counters.digestSecret)
-    }
-
     /// A hash of the record's key and version that is the same on all members.
     package func name(of record: RecordView, salt: UInt64 = 0) -> UInt64 {
-        SketchEntryHasher.of(fingerprint(of: record), salt: salt)
+        SketchEntryHasher.of(table.fingerprint(of: record), salt: salt)
     }
 
     /// Returns the record that an entry describes; nil if it has been replaced or removed.
     package func find(_ entry: AntiEntropyEntry, salt: UInt64) -> RecordView? {
-        let slot = index.firstSlot(of: entry.hash) { address in
-            let record = segments.bases.record(address)
+        let slot = table.index.firstSlot(of: entry.hash) { address in
+            let record = table.segments.bases.record(address)
             guard record.clock == entry.clock else { return false }
             return name(of: record, salt: salt) == entry.name
         }
-        return slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
+        return slot.map { table.segments.bases.record(RecordAddress(slot: $0.pointee)) }
     }
 
     /// Computes the digest of the records with timestamps up to `limit`, in one scan of the
@@ -127,7 +119,7 @@ extension RecordStore {
         var digest = PartitionDigest.empty
         forEachRecord(in: partition) { record in
             guard record.clock <= limit else { return }
-            digest.add(fingerprint(of: record))
+            digest.add(table.fingerprint(of: record))
         }
         return digest
     }

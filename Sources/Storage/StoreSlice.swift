@@ -69,7 +69,7 @@ extension RecordStore {
     /// has a stub, so a stub does not imply that.
     private func fullRecordInMemory(of indexed: RecordView) -> RecordView? {
         guard indexed.isStub else { return indexed }
-        return segments.states[indexed.coldAddress.segment].isCold ? nil : indexed.coldRecord
+        return table.segments.states[indexed.coldAddress.segment].isCold ? nil : indexed.coldRecord
     }
 
     /// Whether each value of the partitions is in one of the snapshots. No file is read.
@@ -82,7 +82,7 @@ extension RecordStore {
             forEachRecord(in: partition) { record in
                 let isInFile =
                     record.isStub
-                    && serials.contains(segments.states[record.coldAddress.segment].serial)
+                    && serials.contains(table.segments.states[record.coldAddress.segment].serial)
                 if !record.isTombstone, !isInFile { missing.insert(Array(record.key)) }
             }
         }
@@ -125,11 +125,12 @@ extension RecordStore {
     }
 
     private func excerpt(of stub: RecordView) -> SegmentSnapshot {
-        let state = segments.states[stub.coldAddress.segment]
+        let state = table.segments.states[stub.coldAddress.segment]
         guard let segment = state.segment, state.isCold else {
             invariantFailure(rule: "D3", "the record at \(stub.coldAddress) is on disk")
         }
-        return SegmentSnapshot(recordOf: stub, in: segment, serial: state.serial, dictionaries.all)
+        return SegmentSnapshot(
+            recordOf: stub, in: segment, serial: state.serial, table.dictionaries.all)
     }
 
     /// A chunk is in the bucket of its collection.
@@ -143,7 +144,7 @@ extension RecordStore {
     /// Returns nil if there is no memory for the copy.
     private func copy(_ records: [RecordView], size: Int) -> [SegmentSnapshot]? {
         guard size > 0 else { return [] }
-        return SegmentSnapshot(copying: records, size: size, dictionaries.all).map { [$0] }
+        return SegmentSnapshot(copying: records, size: size, table.dictionaries.all).map { [$0] }
     }
 
     private func uncopiedSlice(partitionCount: Int) -> StoreSlice {

@@ -7,7 +7,7 @@ extension RecordStore {
     func readCount(of key: GrepvineKey) -> Int {
         let hash = hash(of: key)
         return key.bytes.withUnsafeBytes {
-            index.slot(of: $0, hash, segments.bases)?.frequency ?? 0
+            table.slot(of: $0, hash)?.frequency ?? 0
         }
     }
 }

@@ -97,7 +97,7 @@ final class SearchFixture {
     /// Also indexes the segments that are too small to be eligible.
     func indexEverySegment(blockSize: Int) {
         for segment in store.snapshot() {
-            let number = store.segments.states.firstIndex { $0.serial == segment.serial } ?? 0
+            let number = store.table.segments.states.firstIndex { $0.serial == segment.serial } ?? 0
             let job = SegmentIndexingJob(
                 snapshot: segment, maxBytes: nil, number: number, serial: segment.serial)
             let report = TrigramIndexTask(order: job, blockSize: blockSize).run()

@@ -57,7 +57,7 @@ struct CompressionSeedTests {
         var hasRetired = false
         for _ in 0..<2000 where !hasRetired {
             simulator.run(until: simulator.now + Simulator.second / 50)
-            hasRetired = machine.process?.node.store.dictionaries.retired.isEmpty == false
+            hasRetired = machine.process?.node.store.table.dictionaries.retired.isEmpty == false
         }
         #expect(hasRetired)
         simulator.areClientsEnabled = false

@@ -59,7 +59,7 @@ struct StoreFlushTests {
             test.merge(Self.record(number, at: 2 * UInt64(number), length: 1 << ZoneMap.zoneShift))
         }
         let selected = RecentZones(
-            in: test.store.segments.states, above: HybridTimestamp(rawValue: 10_000))
+            in: test.store.table.segments.states, above: HybridTimestamp(rawValue: 10_000))
         #expect(selected.zones.count == RecentZones.maxFlushedZones)
         Self.flush(test, upTo: 10_000)
         let latest = 2 * UInt64(count)

@@ -107,7 +107,7 @@ struct FullStoreTests {
     func unaffordableIndexes() {
         let cache = Cache(onlyExpiring: true)
         var number = 0
-        while cache.test.store.usedBytes < cache.test.store.capacity / 100 * 93 {
+        while cache.test.store.usedBytes < cache.test.store.table.capacity / 100 * 93 {
             number += 1
             #expect(cache.write(number, expires: number <= 100))
         }

@@ -9,7 +9,7 @@ struct RoomTests {
 
     /// The stored values that each policy may take, counted by their size.
     private var candidates: [Int] {
-        let candidates = test.store.counters.candidates
+        let candidates = test.store.table.counters.candidates
         return [candidates.bytes, candidates.expiringBytes].map { ($0 + 5000) / 10_000 }
     }
 
@@ -62,7 +62,7 @@ struct RoomTests {
         let refusals = [room, room + 1].map { test.store.refuses(growth: $0) }
         #expect(refusals == [false, true])
         test.store.setEvictionMode(.paused)
-        #expect(test.store.room == test.store.capacity - test.store.usedBytes)
+        #expect(test.store.room == test.store.table.capacity - test.store.usedBytes)
     }
 
     @Test("chunks follow the expiry of their root, whichever is stored first")
@@ -87,7 +87,7 @@ struct RoomTests {
         put("a", .bytes, expires: true)
         test.merge(.tombstone("b", .at(1)))
         test.store.expire(budget: 100, now: GrepvineTime(milliseconds: 6000))
-        let candidates = test.store.counters.candidates
+        let candidates = test.store.table.counters.candidates
         #expect(candidates.bytes == 40 && candidates.expiringBytes == 0)
     }
 
@@ -100,7 +100,7 @@ struct RoomTests {
         for number in 0..<8 { put(GrepvineKey("\(number)"), .bytes, expires: true) }
         for _ in 0..<8 { test.store.tickCompression() }
         while let job = test.store.nextCompressionJob() { test.store.apply(job.run()) }
-        let counted = test.store.counters.candidates.expiringBytes
+        let counted = test.store.table.counters.candidates.expiringBytes
         #expect(counted == test.statistics.liveBytes && counted < 80_000)
     }
 }

@@ -86,7 +86,10 @@ struct SpillTests {
         for partition in Partition.all {
             _ = store.discard(partition, upTo: HybridTimestamp(rawValue: .max))
         }
-        let left = [store.statistics.coldBytes, store.liveBytes, store.counters.candidates.bytes]
+        let left = [
+            store.statistics.coldBytes, store.table.liveBytes,
+            store.table.counters.candidates.bytes,
+        ]
         #expect(left == [0, 0, 0])
     }
 
@@ -128,7 +131,7 @@ struct SpillTests {
         while store.compact(budget: 1 << 20, now: GrepvineTime(milliseconds: 0)) > 0 {
             store.drainUnpersisted { _, _, _ in }
         }
-        let totals = store.segments.totals
+        let totals = store.table.segments.totals
         #expect(totals.count < count / 2 && totals.coldDeadBytes * 4 < totals.coldBytes)
         for number in 0..<count { #expect(Self.get(number, in: &store)?.value == value) }
     }
@@ -206,8 +209,8 @@ struct SpillTests {
         let kept = store.liveKeys
         let evictable = store.excessBytes
         #expect(evictable > Self.limit)
-        let inMemory = store.counters.candidates.bytes
-        let live = store.liveBytes
+        let inMemory = store.table.counters.candidates.bytes
+        let live = store.table.liveBytes
         #expect((live / 2..<live).contains(inMemory), "spilled values are no candidates")
         store.setEvictionMode(.evicting)
         let remaining = store.liveKeys
@@ -271,8 +274,8 @@ struct SpillTests {
             let outcome = cold.scrub(partition)
             #expect(outcome.corrupt == 0 && !outcome.isMiscounted)
         }
-        let live = cold.segments.totals.coldBytes
-        let dead = cold.segments.totals.coldDeadBytes
+        let live = cold.table.segments.totals.coldBytes
+        let dead = cold.table.segments.totals.coldDeadBytes
         #expect(dead * 4 <= live, "\(dead) of \(live) bytes on disk are dead")
     }
 
@@ -292,18 +295,19 @@ struct SpillTests {
             }
             guard number > 12_000, number.isMultiple(of: 100) else { continue }
             // Point the compactor at the segment that will be spilled next.
-            let next = store.segments.states.indices.filter {
-                let state = store.segments.states[$0]
+            let next = store.table.segments.states.indices.filter {
+                let state = store.table.segments.states[$0]
                 return state.queue == .new && !state.isFree && !state.isOpen && !state.isCold
                     && $0 != store.evictionVictim
             }.min {
-                store.segments.states[$0].queuePosition < store.segments.states[$1].queuePosition
+                store.table.segments.states[$0].queuePosition
+                    < store.table.segments.states[$1].queuePosition
             }
-            if let next, store.compactor.victim == 0 {
-                store.compactor.begin(next, in: store)
+            if let next, store.compactionVictim == 0 {
+                store.beginCompaction(of: next)
             }
             _ = store.compact(budget: 8_000, now: now)
-            compacting = store.compactor.victim
+            compacting = store.compactionVictim
             _ = store.evict(budget: 100_000, now: now)
             _ = store.compact(budget: 8_000, now: now)
         }

@@ -145,7 +145,7 @@ struct StoreModelTests {
             let members = found.filter { Partition(of: $0.key) == partition }
             #expect(store.store.liveKeys(in: partition) == members.count { $0.kind == .value })
             #expect(
-                store.store.counters[partition].tombstones
+                store.store.table.counters[partition].tombstones
                     == members.count { $0.kind == .tombstone })
         }
     }

@@ -20,7 +20,7 @@ extension TestStore {
     }
 
     var compression: CompressionStatistics { statistics.compression }
-    var dictionaryFiles: [UInt64] { store.dictionaries.files }
+    var dictionaryFiles: [UInt64] { store.table.dictionaries.files }
 
     func dictionaryID(of key: GrepvineKey) -> UInt32? {
         guard let record = store.find(key), record.isCompressed else { return nil }

@@ -161,7 +161,7 @@ struct ValueCompressionTests {
             #expect(test.remove(old[number].key, ifVersion: old[number].version))
         }
         test.compressAll()
-        let remaining: [UInt32] = test.store.dictionaries.all.map(\.id)
+        let remaining: [UInt32] = test.store.table.dictionaries.all.map(\.id)
         #expect(!remaining.contains(first))
         test.expectContents(kept + new)
 
@@ -205,7 +205,7 @@ struct ValueCompressionTests {
         let records = Record.documents(0..<1000)
         test.write(records)
         test.compressAll()
-        let dictionaries = test.store.dictionaries.all
+        let dictionaries = test.store.table.dictionaries.all
         let bytes = try #require(dictionaries.first).content.bytes
         UnsafeMutableRawBufferPointer(mutating: bytes).initializeMemory(
             as: UInt8.self, repeating: 0)

@@ -13,9 +13,7 @@ package enum TombstonePressure: Comparable, Sendable {
 
 extension RecordStore {
     /// The bytes used by tombstones, including an estimate for their index slots.
-    package var tombstoneBytes: Int {
-        counters.totals.tombstoneBytes + counters.totals.tombstones * 12
-    }
+    package var tombstoneBytes: Int { table.tombstoneBytes }
 
     /// The memory pressure caused by tombstones. It is `high` when they exceed both 1/8 of the used
     /// memory and 1/32 of the memory limit, and `critical` when they also exceed 1/16 of the limit.

@@ -8,6 +8,19 @@ import GrepvineDistCore
 /// compressed copy replaces a record in the way that compaction moves one, so versions and digests
 /// do not change.
 final class Compressor {
+    /// The state of the rest of the store, on which the choice of a job depends.
+    struct Conditions {
+        let pressure: MemoryPressure
+        /// The number of the segment being compacted; 0 for none.
+        let compacting: Int
+        /// The lowest serial number of a segment that no full compaction is replacing.
+        let minSerial: UInt64
+        /// Whether clients write so much that compression must be fast.
+        let isWrittenFast: Bool
+        /// Whether new values stay for a while before they are evicted.
+        let keepsNewValues: Bool
+    }
+
     /// The segment being compressed; number 0 for none. The serial detects reuse of the number.
     private var current: (number: Int, serial: UInt64) = (0, 0)
     /// The end of the victim's records that the last probe has found to shrink.
@@ -67,101 +80,110 @@ final class Compressor {
     func didPromoteSegment() { searchedAt = 0 }
 
     /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
-    func nextJob(in store: inout RecordStore) -> CompressionJob? {
-        searchedAt = store.segments.nextSerial
-        let bytes = min(Self.batchBytes, store.segments.maxSegmentSize / 2)
-        return makeJob(of: bytes, isInline: false, in: &store)
+    func nextJob(in table: inout RecordTable, _ conditions: Conditions) -> CompressionJob? {
+        searchedAt = table.segments.nextSerial
+        let bytes = min(Self.batchBytes, table.segments.maxSegmentSize / 2)
+        return makeJob(of: bytes, isInline: false, in: &table, conditions)
     }
 
-    /// Applies the result of a job, as far as its records are still current.
-    func apply(_ result: CompressionJob.Result, to store: inout RecordStore) {
+    /// Applies the result of a job, as far as its records are still current. Returns the bytes that a
+    /// batch has left dead; nil for a probe, or if the result came too late.
+    func apply(
+        _ result: CompressionJob.Result, to table: inout RecordTable, _ conditions: Conditions
+    ) -> Int? {
         let number = result.job.number
         // The segment has been freed, or a full compaction is replacing it.
-        guard store.segments.states.indices.contains(number),
-            result.job.segment.serial >= store.fullCompaction.boundary,
-            store.segments.states[number].segment?.base
+        guard table.segments.states.indices.contains(number),
+            result.job.segment.serial >= conditions.minSerial,
+            table.segments.states[number].segment?.base
                 == .init(mutating: result.job.segment.bytes.baseAddress)
-        else { return }
+        else { return nil }
         switch result.job.work {
         case .batch(let offsets, let dictionary, let blockCompressor):
             idleCompressor = blockCompressor
             // The data has changed if most values did not shrink, so the next job is a probe.
             if 2 * result.offsets.count < offsets.count { trustedBytes = 0 }
-            applyBatch(result, using: dictionary, to: &store)
+            return applyBatch(result, using: dictionary, to: &table)
         case .probe(let range, let candidates, _):
             // A write may have probed the same records meanwhile.
-            guard number == store.compressionVictim, probedEnd <= range.lowerBound,
-                store.segments.states[number].compression.examined == range.lowerBound
-            else { return }
-            applyProbe(result, among: candidates, to: &store)
+            guard number == victim(in: table.segments), probedEnd <= range.lowerBound,
+                table.segments.states[number].compression.examined == range.lowerBound
+            else { return nil }
+            applyProbe(result, among: candidates, to: &table, under: conditions.pressure)
+            return nil
         }
     }
 
-    /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
+    /// Returns whether a write must compress, because `size` more bytes would not fit otherwise.
     @inline(__always)
-    func compress(toFit size: Int, in store: inout RecordStore) {
-        if size > Self.inlineThreshold(in: store) - store.usedBytes,
-            exhaustedAt != store.segments.nextSerial, store.configuration.compression != .off
-        {
-            compressInline(toFit: size, in: &store)
-        }
+    func isNeeded(toFit size: Int, in table: borrowing RecordTable, under pressure: MemoryPressure)
+        -> Bool
+    {
+        guard table.configuration.compression != .off, exhaustedAt != table.segments.nextSerial
+        else { return false }
+        return size > Self.inlineThreshold(in: table, under: pressure)
+            - table.usedBytes(under: pressure)
     }
 
-    @inline(never)
-    private func compressInline(toFit size: Int, in store: inout RecordStore) {
-        guard size <= store.capacity else { return }
-        var budget = Self.inlineAllowance + size * Self.inlineRatio
-        let batch = min(Self.inlineBatchBytes, store.segments.maxSegmentSize)
-        while budget > 0, store.usedBytes + size > Self.inlineThreshold(in: store) {
-            guard let job = makeJob(of: batch, isInline: true, in: &store) else {
-                exhaustedAt = store.segments.nextSerial
-                return
-            }
-            apply(job.run(), to: &store)
-            budget -= job.cost + 1
-            if case .batch = job.work { inlineBytes += UInt64(job.cost) }
+    /// Returns the cost of the jobs that a write of `size` bytes may run.
+    static func inlineBudget(for size: Int) -> Int { inlineAllowance + size * inlineRatio }
+
+    /// Returns the next job for a write to run; nil if `size` more bytes fit or there is none.
+    func nextInlineJob(toFit size: Int, in table: inout RecordTable, _ conditions: Conditions)
+        -> CompressionJob?
+    {
+        let threshold = Self.inlineThreshold(in: table, under: conditions.pressure)
+        guard table.usedBytes(under: conditions.pressure) + size > threshold else { return nil }
+        let bytes = min(Self.inlineBatchBytes, table.segments.maxSegmentSize)
+        guard let job = makeJob(of: bytes, isInline: true, in: &table, conditions) else {
+            exhaustedAt = table.segments.nextSerial
+            return nil
         }
+        if case .batch = job.work { inlineBytes += UInt64(job.cost) }
+        return job
     }
 
     private func makeJob(
-        of bytes: Int, isInline: Bool, in store: inout RecordStore
+        of bytes: Int, isInline: Bool, in table: inout RecordTable, _ conditions: Conditions
     ) -> CompressionJob? {
-        updateVictim(isInline: isInline, in: &store)
-        let number = store.compressionVictim
-        guard let segment = store.segments.states[number].snapshot(store.dictionaries.all) else {
+        let pressure = conditions.pressure
+        updateVictim(isInline: isInline, in: &table, conditions)
+        let number = victim(in: table.segments)
+        guard let segment = table.segments.states[number].snapshot(table.dictionaries.all) else {
             return nil
         }
-        let start = store.segments.states[number].compression.examined
+        let start = table.segments.states[number].compression.examined
         let range = start..<min(segment.tail, start + Self.probeBytes)
         // New records count as probed while the last probe is still trusted.
         if start >= probedEnd, trustedBytes > 0 { probedEnd = range.upperBound }
         // A cache compresses on the node's thread when it copies records, and its clients wait.
-        let isHurried = isInline && store.isEvicting
-        let isFast = isHurried || store.isEvicting && store.evictor.isWrittenFast
+        let isHurried = isInline && table.isEvicting(under: pressure)
+        let isFast = isHurried || table.isEvicting(under: pressure) && conditions.isWrittenFast
         let (work, cost) =
-            if start < probedEnd, let dictionary = store.dictionaries.all[id: dictionaryID] {
+            if start < probedEnd, let dictionary = table.dictionaries.all[id: dictionaryID] {
                 makeBatch(
                     of: bytes, from: RecordAddress(segment: number, offset: start), dictionary,
-                    isFast: isFast, in: &store)
+                    isFast: isFast, in: &table, under: pressure)
             } else {
-                makeProbe(of: range, isHurried: isHurried, in: store)
+                makeProbe(of: range, isHurried: isHurried, in: table, under: pressure)
             }
         return CompressionJob(
-            number: number, segment: segment, retired: store.dictionaries.retired, isFast: isFast,
+            number: number, segment: segment, retired: table.dictionaries.retired, isFast: isFast,
             work: work, cost: cost)
     }
 
     private func makeProbe(
-        of range: Range<Int>, isHurried: Bool, in store: borrowing RecordStore
+        of range: Range<Int>, isHurried: Bool, in table: borrowing RecordTable,
+        under pressure: MemoryPressure
     ) -> (CompressionJob.Work, cost: Int) {
-        let active = store.dictionaries.active
+        let active = table.dictionaries.active
         let cost = range.count / Self.scanSpeedup
         if !training.isDue, let current = active[id: dictionaryID] {
             return (.probe(range, candidates: [current], newSize: 0), cost)
         }
         var newSize = 0
-        if !isHurried || store.dictionaries.all.isEmpty {
-            newSize = Self.newDictionarySize(in: store)
+        if !isHurried || table.dictionaries.all.isEmpty {
+            newSize = table.newDictionarySize(under: pressure)
         }
         return (.probe(range, candidates: [.empty] + active, newSize: newSize), cost)
     }
@@ -169,22 +191,22 @@ final class Compressor {
     /// Selects the next records of the victim, and counts them as examined.
     private func makeBatch(
         of bytes: Int, from start: RecordAddress, _ dictionary: ValueDictionary, isFast: Bool,
-        in store: inout RecordStore
+        in table: inout RecordTable, under pressure: MemoryPressure
     ) -> (CompressionJob.Work, cost: Int) {
-        var progress = store.segments.states[start.segment].compression
+        var progress = table.segments.states[start.segment].compression
         let sparesRead =
-            store.configuration.compression != .always && !progress.includesRead
-            && !store.isEvicting
+            table.configuration.compression != .always && !progress.includesRead
+            && !table.isEvicting(under: pressure)
         var offsets: [Int] = []
         var cost = 0
         while progress.examined < min(probedEnd, start.offset + bytes), cost < bytes {
-            var group = store.group(in: start.segment, from: progress.examined)
+            var group = table.group(in: start.segment, from: progress.examined)
             progress.examined = group.end
             for position in 0..<group.count {
                 let (address, hash) = group[position]
-                let record = store.segments.bases.record(address)
-                guard record.needsCompression(retired: store.dictionaries.retired),
-                    let slot = store.index.slot(at: address, hash)
+                let record = table.segments.bases.record(address)
+                guard record.needsCompression(retired: table.dictionaries.retired),
+                    let slot = table.index.slot(at: address, hash)
                 else { continue }
                 if sparesRead, !record.isCompressed, slot.frequency > 0 {
                     progress.hasSkipped = true
@@ -194,7 +216,7 @@ final class Compressor {
                 }
             }
         }
-        store.segments.updateCompression(start.segment) { $0 = progress }
+        table.updateCompression(ofSegment: start.segment) { $0 = progress }
         trustedBytes -= cost
         let work = CompressionJob.Work.batch(
             offsets, dictionary, takeCompressor(for: dictionary.content, isFast: isFast))
@@ -210,50 +232,52 @@ final class Compressor {
 
     private func applyProbe(
         _ result: CompressionJob.Result, among candidates: [ValueDictionary],
-        to store: inout RecordStore
+        to table: inout RecordTable, under pressure: MemoryPressure
     ) {
         guard let chosen = result.dictionary else {
             // The records are passed over, unless the probe is to be repeated with training.
             guard training.recordFailure(of: result.valueBytes) else { return }
-            return store.segments.updateCompression(result.job.number) { $0.examined = result.end }
+            return table.updateCompression(ofSegment: result.job.number) {
+                $0.examined = result.end
+            }
         }
-        let isNew = candidates[id: chosen.id] == nil && store.add(chosen)
+        let isNew = candidates[id: chosen.id] == nil && table.add(chosen)
         training.recordSuccess(of: result.valueBytes, hasImproved: isNew)
-        dictionaryID = (store.dictionaries.active[id: chosen.id] ?? .empty).id
+        dictionaryID = (table.dictionaries.active[id: chosen.id] ?? .empty).id
         probedEnd = result.end
-        trustedBytes = store.isEvicting ? Self.bytesPerProbedByte * result.valueBytes : 0
+        trustedBytes =
+            table.isEvicting(under: pressure) ? Self.bytesPerProbedByte * result.valueBytes : 0
     }
 
     private func applyBatch(
         _ result: CompressionJob.Result, using dictionary: ValueDictionary,
-        to store: inout RecordStore
-    ) {
-        let deadBytes = store.segments.totals.deadBytes
+        to table: inout RecordTable
+    ) -> Int {
+        let deadBytes = table.segments.totals.deadBytes
         let isUsable =
-            store.dictionaries.all[id: dictionary.id]?.content === dictionary.content
+            table.dictionaries.all[id: dictionary.id]?.content === dictionary.content
             && dictionary.isIntact
-        if !isUsable || !install(result, in: &store) {
-            store.segments.updateCompression(result.job.number) { $0.hasSkipped = true }
+        if !isUsable || !install(result, in: &table) {
+            table.updateCompression(ofSegment: result.job.number) { $0.hasSkipped = true }
         }
-        let freed = max(0, store.segments.totals.deadBytes - deadBytes)
-        store.compactor.compactInProportion(to: freed, in: &store)
+        return max(0, table.segments.totals.deadBytes - deadBytes)
     }
 
     /// Replaces records with their compressed copies. Returns false if space ran out.
-    private func install(_ result: CompressionJob.Result, in store: inout RecordStore) -> Bool {
+    private func install(_ result: CompressionJob.Result, in table: inout RecordTable) -> Bool {
         let number = result.job.number
         let serial = result.job.segment.serial
-        let queue = store.segments.states[number].queueForSmallerRecords
+        let queue = table.segments.states[number].queueForSmallerRecords
         return result.records.withUnsafeBytes { records in
             var position = 0
-            for offset in result.offsets where store.segments.states[number].serial == serial {
+            for offset in result.offsets where table.segments.states[number].serial == serial {
                 let copy = RecordView(start: records.baseAddress.unsafelyUnwrapped + position)
                 position += copy.size
                 let address = RecordAddress(segment: number, offset: offset)
-                guard let slot = store.index.slot(at: address, store.hash(of: copy)) else {
+                guard let slot = table.index.slot(at: address, table.hash(of: copy)) else {
                     continue
                 }
-                guard store.install(compressed: copy, in: slot, to: queue) else {
+                guard table.install(compressed: copy, in: slot, to: queue) else {
                     isPaused = true
                     return false
                 }
@@ -265,49 +289,58 @@ final class Compressor {
     // MARK: Choosing a victim
 
     /// Moves on to the next segment if the victim is finished, or stops if space has run out.
-    private func updateVictim(isInline: Bool, in store: inout RecordStore) {
-        guard store.segmentLog?.isOutOfSpace != true, !isPaused else { return begin(0, in: store) }
-        let victim = store.compressionVictim
-        guard !store.segments.states[victim].awaitsCompression else { return }
-        if probedEnd > 0 { store.segments.sealIfMostlyDead(victim) }
-        let next = isInline || store.isCompressing ? nextVictim(isInline: isInline, in: &store) : 0
-        begin(next, in: store)
+    private func updateVictim(isInline: Bool, in table: inout RecordTable, _ conditions: Conditions)
+    {
+        guard table.segments.segmentLog?.isOutOfSpace != true, !isPaused else {
+            return begin(0, in: table)
+        }
+        let victim = victim(in: table.segments)
+        guard !table.segments.states[victim].awaitsCompression else { return }
+        if probedEnd > 0 { table.sealIfMostlyDead(segment: victim) }
+        let isWanted = isInline || table.isCompressing(under: conditions.pressure)
+        let next = isWanted ? nextVictim(isInline: isInline, in: &table, conditions) : 0
+        begin(next, in: table)
     }
 
-    private func begin(_ number: Int, in store: borrowing RecordStore) {
-        current = (number, store.segments.states[number].serial)
+    private func begin(_ number: Int, in table: borrowing RecordTable) {
+        current = (number, table.segments.states[number].serial)
         probedEnd = 0
     }
 
     /// Returns the oldest segment with records to examine, or 0. Values that are being read follow
     /// when there is no such segment and memory is nearly full.
-    private func nextVictim(isInline: Bool, in store: inout RecordStore) -> Int {
+    private func nextVictim(isInline: Bool, in table: inout RecordTable, _ conditions: Conditions)
+        -> Int
+    {
         if let number = Self.oldestSegment(
-            in: store, { $0.awaitsCompression && !$0.isInSmallQueue })
+            in: table, conditions, { $0.awaitsCompression && !$0.isInSmallQueue })
         {
             return number
         }
-        if isInline || Self.compressesSmallQueue(in: store),
-            let number = Self.oldestSegment(in: store, { $0.awaitsCompression })
+        if isInline || Self.compressesSmallQueue(in: table, conditions),
+            let number = Self.oldestSegment(in: table, conditions, { $0.awaitsCompression })
         {
             return number
         }
-        guard isInline || store.usedBytes > Self.inlineThreshold(in: store) - store.capacity / 16,
-            let number = Self.oldestSegment(in: store, { $0.compression.hasSkipped && !$0.isOpen })
+        let pressure = conditions.pressure
+        let threshold = Self.inlineThreshold(in: table, under: pressure) - table.capacity / 16
+        guard isInline || table.usedBytes(under: pressure) > threshold,
+            let number = Self.oldestSegment(
+                in: table, conditions, { $0.compression.hasSkipped && !$0.isOpen })
         else { return 0 }
-        store.segments.updateCompression(number) { $0.restart(includingRead: true) }
+        table.updateCompression(ofSegment: number) { $0.restart(includingRead: true) }
         return number
     }
 
     private static func oldestSegment(
-        in store: borrowing RecordStore, _ isDue: (SegmentState) -> Bool
+        in table: borrowing RecordTable, _ conditions: Conditions, _ isDue: (SegmentState) -> Bool
     ) -> Int? {
-        let states = store.segments.states
-        let busy = store.compactor.victim
+        let states = table.segments.states
+        let busy = conditions.compacting
         // A full compaction's old segments have expired values, which no dictionary may learn.
-        let boundary = store.fullCompaction.boundary
+        let boundary = conditions.minSerial
         var oldest: Int?
-        for number in store.segments.inMemory {
+        for number in table.segments.inMemory {
             guard states[number].serial >= boundary, number != busy, isDue(states[number]) else {
                 continue
             }
@@ -319,43 +352,53 @@ final class Compressor {
 
     /// Whether values are compressed before they reach the main queue. Most leave the small queue
     /// unread, so this pays only if that queue is long, and turns over slowly or needs more space.
-    static func compressesSmallQueue(in store: borrowing RecordStore) -> Bool {
-        guard store.isEvicting, store.configuration.compression != .always else { return true }
-        let bytes = store.segments.states.reduce(0) { $0 + ($1.isInSmallQueue ? $1.liveBytes : 0) }
-        guard bytes > store.liveBytes / 4 else { return false }
-        return store.evictor.keepsNewValues(capacity: store.capacity)
+    static func compressesSmallQueue(in table: borrowing RecordTable, _ conditions: Conditions)
+        -> Bool
+    {
+        guard table.isEvicting(under: conditions.pressure),
+            table.configuration.compression != .always
+        else { return true }
+        let bytes = table.segments.states.reduce(0) { $0 + ($1.isInSmallQueue ? $1.liveBytes : 0) }
+        guard bytes > table.liveBytes / 4 else { return false }
+        return conditions.keepsNewValues
     }
 
     /// The memory use above which writes compress, so that nothing is spilled or refused because
     /// the worker is behind. A store that may evict gets there only if it finds nothing to evict.
-    private static func inlineThreshold(in store: borrowing RecordStore) -> Int {
-        if store.isEvicting { return store.capacity + store.transientBytes }
-        if store.evictionMode == .spilling { return store.evictionThresholds.soft }
-        return store.capacity - store.capacity / 32
+    private static func inlineThreshold(
+        in table: borrowing RecordTable, under pressure: MemoryPressure
+    ) -> Int {
+        if table.isEvicting(under: pressure) {
+            return table.capacity + table.transientBytes(under: pressure)
+        }
+        if pressure.evictionMode == .spilling {
+            return table.evictionThresholds(under: pressure).soft
+        }
+        return table.capacity - table.capacity / 32
     }
 
     // MARK: Dictionaries
 
     /// Frees and retires dictionaries, and finds new work. Call about ten times per second.
-    func tick(in store: inout RecordStore) {
+    func tick(in table: inout RecordTable, under pressure: MemoryPressure) {
         isPaused = false
-        removeUnusedDictionaries(in: &store)
-        guard store.isCompressing else { return }
+        removeUnusedDictionaries(in: &table)
+        guard table.isCompressing(under: pressure) else { return }
         ticks += 1
         exhaustedAt = 0
         // The frequencies are cleared every 100 seconds, unless the eviction scan does that.
         let partition = Partition(number: UInt16(ticks % Partition.count))
-        if !store.configuration.evictsOrSpills {
-            store.index.forEachSlot(in: partition) { $0.frequency = 0 }
+        if !table.configuration.evictsOrSpills {
+            table.index.forEachSlot(in: partition) { $0.frequency = 0 }
         }
         guard ticks % Self.ticksPerReview == 0 else { return }
-        review(retriesSkipped: partition.number == 0, in: &store)
+        review(retriesSkipped: partition.number == 0, in: &table)
     }
 
-    func removeUnusedDictionaries(in store: inout RecordStore) {
-        let kept = store.compressionVictim == 0 ? nil : dictionaryID
-        for file in store.dictionaries.removeUnused(except: kept) { store.segments.discard(file) }
-        if store.dictionaries.all[id: dictionaryID] == nil { forgetDictionary() }
+    func removeUnusedDictionaries(in table: inout RecordTable) {
+        let kept = victim(in: table.segments) == 0 ? nil : dictionaryID
+        table.removeUnusedDictionaries(except: kept)
+        if table.dictionaries.all[id: dictionaryID] == nil { forgetDictionary() }
     }
 
     /// Abandons the victim and the dictionary.
@@ -364,26 +407,16 @@ final class Compressor {
         forgetDictionary()
     }
 
-    /// The size limit of a further dictionary in bytes; 0 if there is no room for one.
-    static func newDictionarySize(in store: borrowing RecordStore) -> Int {
-        let outdated = store.dictionaries.outdated
-        let kept = store.dictionaries.all.filter { !outdated.contains($0.id) }
-        let bytes = kept.reduce(0) { $0 + $1.footprint }
-        let maxBytes = store.capacity / (store.isEvicting ? 64 : 20)
-        guard kept.count < DictionaryTable.maxCount, bytes <= maxBytes else { return 0 }
-        return min(BlockDictionary.maxSize, store.capacity / 128)
-    }
-
     /// Retires the dictionaries that few values use, and marks the records that are ready.
-    private func review(retriesSkipped: Bool, in store: inout RecordStore) {
-        if store.compressionVictim == 0 { idleCompressor = nil }
-        let hasRetired = store.dictionaries.retireObsolete()
-        _ = store.dictionaries.repair()
+    private func review(retriesSkipped: Bool, in table: inout RecordTable) {
+        if victim(in: table.segments) == 0 { idleCompressor = nil }
+        let hasRetired = table.retireObsoleteDictionaries()
+        _ = table.repairDictionaries()
         if hasRetired { forgetDictionary() }
-        let minBytes = store.configuration.minCompressionBytes
-        for number in store.segments.states.indices where !store.segments.states[number].isFree {
-            let tail = store.segments.states[number].tail
-            store.segments.updateCompression(number) {
+        let minBytes = table.configuration.minCompressionBytes
+        for number in table.segments.states.indices where !table.segments.states[number].isFree {
+            let tail = table.segments.states[number].tail
+            table.updateCompression(ofSegment: number) {
                 if hasRetired || retriesSkipped && ($0.hasSkipped || $0.wasOverwritten) {
                     $0.restart()
                 }

@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// Eviction under memory pressure (rule E1, docs/design/deletion.md).
 ///
 /// The evictor scans segments in the order of S3-FIFO, and frees the records that have not been
-/// read. In a store that spills, it hands its victims to the `DiskTier` instead.
+/// read. In a store that spills, it only chooses the segments that leave memory.
 ///
 /// Any version would be accepted for an absent key, even one older than the evicted value. The
 /// `history` therefore keeps the timestamp of each evicted record. The store rejects writes up to
@@ -45,8 +45,16 @@ final class Evictor {
     }
 
     var mode: EvictionMode { scan.mode }
-    /// The memory of the history and the ghost queue.
-    var tableBytes: Int { history.bytes + ghosts.bytes }
+    var pressure: MemoryPressure {
+        @inline(__always) get {
+            // Without an overflow check, the compiler drops the sum for callers that ignore it.
+            MemoryPressure(
+                evictionMode: mode, evictionTableBytes: history.bytes &+ ghosts.bytes,
+                orphanedBytes: orphanedBytes)
+        }
+    }
+    /// The offset in the victim of the next record to scan.
+    var position: Int { scan.position }
     /// The bytes still to evict for another owner.
     var requestedBytes: Int { scan.requestedBytes }
     /// The bytes of the chunks that await deletion, because `volatile-s3fifo` evicted their root.
@@ -77,163 +85,131 @@ final class Evictor {
     /// Ages the estimates. Call about ten times per second.
     func tick() { scan.tick() }
 
-    /// Changes the mode. Returns false, and keeps it, if a partly spilled segment cannot be finished.
-    func setMode(_ newMode: EvictionMode, in store: inout RecordStore) -> Bool {
-        while mode == .spilling, store.evictionVictim != 0 {
-            guard spillGroup(force: false, in: &store) != nil else { return false }
-        }
-        scan.setMode(newMode)
-        return true
-    }
+    /// Changes the mode, and abandons the scan. A partly spilled segment must be finished first.
+    func setMode(_ newMode: EvictionMode) { scan.setMode(newMode) }
 
     // MARK: Making room
 
-    /// Performs eviction work in proportion to the size of an incoming record.
-    func evictInProportion(to size: Int, in store: inout RecordStore) {
-        if store.isEvicting { capFrequencies(writing: size, in: store) }
-        guard store.needsRoom(for: size) else { return scan.didFindRoom() }
-        let isUrgent = store.isEvictionUrgent(for: size)
-        guard let debt = scan.charge(size, isUrgent: isUrgent) else { return }
-        let isPaced = store.isEvicting && !isUrgent && requestedBytes == 0
-        let share = isPaced ? EvictionScanState.share(forDebt: debt) : .max
-        evict(debt, for: size, freeingAtMost: share, in: &store)
+    func needsRoom(for size: Int, in table: borrowing RecordTable) -> Bool {
+        let pressure = pressure
+        let threshold = table.evictionThresholds(under: pressure).soft
+        return table.lastingBytes(under: pressure) + size > threshold || requestedBytes > 0
+    }
+
+    func isUrgent(for size: Int, in table: borrowing RecordTable) -> Bool {
+        let pressure = pressure
+        let threshold = table.evictionThresholds(under: pressure).hard
+        return table.lastingBytes(under: pressure) + size > threshold
+    }
+
+    /// Counts an incoming record. Returns the work that is now due: the bytes to scan, and the bytes
+    /// after whose eviction the scan may stop.
+    func charge(_ size: Int, in table: borrowing RecordTable) -> (budget: Int, share: Int)? {
+        let isEvicting = table.isEvicting(under: pressure)
+        if isEvicting { capFrequencies(writing: size, in: table) }
+        guard needsRoom(for: size, in: table) else {
+            scan.didFindRoom()
+            return nil
+        }
+        let isUrgent = isUrgent(for: size, in: table)
+        guard let debt = scan.charge(size, isUrgent: isUrgent) else { return nil }
+        let isPaced = isEvicting && !isUrgent && requestedBytes == 0
+        return (debt, isPaced ? EvictionScanState.share(forDebt: debt) : .max)
     }
 
     /// Lowers the highest frequency by one shortly before the store is full. No scan has aged the
     /// frequencies yet, so the first one could not tell a popular key from one that once was.
-    private func capFrequencies(writing size: Int, in store: borrowing RecordStore) {
+    private func capFrequencies(writing size: Int, in table: borrowing RecordTable) {
         let due = scan.partitionsToCap(
-            writing: size, usedBytes: store.lastingBytes, threshold: store.evictionThresholds.soft)
+            writing: size, usedBytes: table.lastingBytes(under: pressure),
+            threshold: table.evictionThresholds(under: pressure).soft)
         for number in due {
-            store.index.forEachSlot(in: Partition(number: UInt16(number))) {
+            table.index.forEachSlot(in: Partition(number: UInt16(number))) {
                 if $0.frequency == 3 { $0.frequency = 2 }
             }
         }
     }
 
-    /// Makes room for the writes of the next tick, so that they need not evict. Returns the bytes
-    /// scanned.
-    func evictInBackground(_ budget: Int, in store: inout RecordStore) -> Int {
-        let headroom = store.isEvicting ? min(scan.bytesPerTick, store.capacity / 64) : 0
-        return evict(budget, for: headroom, in: &store)
+    /// Returns the room to make for the writes of the next tick, so that they need not evict.
+    func headroom(in table: borrowing RecordTable) -> Int {
+        table.isEvicting(under: pressure) ? min(scan.bytesPerTick, table.capacity / 64) : 0
     }
 
-    /// Scans about `budget` bytes, until `size` more bytes fit or `share` bytes are freed. Returns
-    /// the bytes scanned.
-    @discardableResult
-    func evict(
-        _ budget: Int, for size: Int, freeingAtMost share: Int = .max, in store: inout RecordStore
-    ) -> Int {
-        guard mode != .paused else { return 0 }
-        let initialBytes = store.lastingBytes
-        var scanned = 0
-        while scanned < budget, store.needsRoom(for: size),
-            initialBytes - store.lastingBytes < share, !notices.isFull
-        {
-            // Expired values go first, because freeing them costs no key.
-            if scanned == 0 { store.expireUnlessIdle() }
-            let isUrgent = store.isEvictionUrgent(for: size)
-            guard store.evictionVictim != 0 || chooseVictim(in: store) else { break }
-            let groupBytes =
-                mode == .spilling
-                ? spillGroup(force: isUrgent, in: &store)
-                : evictGroup(isUrgent: isUrgent, in: &store)
-            guard let groupBytes else { break }
-            scanned += groupBytes
-        }
-        return scanned
-    }
+    func resume(at offset: Int) { scan.resume(at: offset) }
 
-    /// Spills the next few records of the victim, and releases its memory after the last one.
-    /// Returns the bytes scanned; nil if the scan cannot continue now.
-    ///
-    /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
-    func spillGroup(force: Bool, in store: inout RecordStore) -> Int? {
-        let victim = store.evictionVictim
+    /// Follows the spilling of the victim's records up to `end`, and releases its memory after the
+    /// last one. Returns the bytes scanned; nil if the memory cannot be released now.
+    func didSpill(upTo end: Int, in table: inout RecordTable) -> Int? {
+        let victim = victim(in: table.segments)
         let start = scan.position
-        var group = store.group(in: victim, from: start)
-        for number in 0..<group.count {
-            let (address, hash) = group[number]
-            guard store.diskTier.spill(address, hash, force: force, in: &store) else {
-                scan.resume(at: address.offset)
-                return nil
-            }
-        }
-        scan.resume(at: group.end)
-        let end = group.end
-        guard store.evictionVictim != 0, end >= store.segments.states[victim].tail else {
-            return end - start
-        }
+        scan.resume(at: end)
+        guard victim != 0, end >= table.segments.states[victim].tail else { return end - start }
         costlyInvariant(
-            end == start || !store.isIndexed(segment: victim), rule: "D3",
+            end == start || !table.isIndexed(segment: victim), rule: "D3",
             "the index holds only stubs for segment \(victim), which is leaving memory")
-        guard store.segments.spill(victim) else { return nil }
+        guard table.spill(segment: victim) else { return nil }
         scan.endScan()
         return max(1, end - start)
     }
 
-    private func chooseVictim(in store: borrowing RecordStore) -> Bool {
-        let isSpilling = mode == .spilling
+    /// Starts on the next segment, and returns its number; nil if there is no candidate.
+    func chooseVictim(in table: borrowing RecordTable) -> Int? {
         // `volatile-s3fifo` would scan all segments in vain if no client's key expires.
-        if store.configuration.evictsOnlyExpiring, !isSpilling,
-            store.counters.totals.expiring <= store.expiringInternalKeys
+        if table.configuration.evictsOnlyExpiring, mode != .spilling,
+            table.counters.totals.expiring <= table.expiringInternalKeys
         {
-            return false
+            return nil
         }
-        let smallShare = ghosts.smallQueueShare
-        guard let victim = scan.beginScan(in: store.segments, smallShare: smallShare) else {
-            return false
-        }
-        // The index is about to point at stubs instead of this segment's records, so it cannot be
-        // compacted any further.
-        if isSpilling { store.compactor.end(victim) }
-        return true
+        return scan.beginScan(in: table.segments, smallShare: ghosts.smallQueueShare)
     }
 
     /// Examines the next few records of the victim, and evicts the eligible ones. Returns the bytes
-    /// scanned.
-    private func evictGroup(isUrgent: Bool, in store: inout RecordStore) -> Int {
-        let victim = store.evictionVictim
+    /// scanned, and whether the rest of the victim has moved to the back of the main queue.
+    func evictGroup(isUrgent: Bool, in table: inout RecordTable) -> (
+        scanned: Int, hasPromoted: Bool
+    ) {
+        let victim = victim(in: table.segments)
         let start = scan.position
-        var group = store.group(in: victim, from: start)
+        var group = table.group(in: victim, from: start)
         scan.resume(at: group.end)
         var hasCandidate = false
         for number in 0..<group.count {
             let (address, hash) = group[number]
-            if examine(address, hash, isUrgent: isUrgent, in: &store) { hasCandidate = true }
+            if examine(address, hash, isUrgent: isUrgent, in: &table) { hasCandidate = true }
         }
         if hasCandidate { scan.didFindCandidate(in: victim) }
-        if store.evictionVictim != 0, group.end >= store.segments.states[victim].tail {
-            store.segments.moveToMainQueue(victim)
+        let isFinished =
+            scan.victim(in: table.segments) != 0 && group.end >= table.segments.states[victim].tail
+        if isFinished {
+            table.moveToMainQueue(segment: victim)
             scan.endScan()
-            store.compressor.didPromoteSegment()
         }
         scan.didScan(group.end - start, isUrgent: isUrgent)
-        return group.end - start
+        return (group.end - start, isFinished)
     }
 
     /// Evicts a record of the victim, or lowers its frequency. Returns whether the record is a
     /// candidate for eviction at all.
     private func examine(
-        _ address: RecordAddress, _ hash: KeyHash, isUrgent: Bool, in store: inout RecordStore
+        _ address: RecordAddress, _ hash: KeyHash, isUrgent: Bool, in table: inout RecordTable
     ) -> Bool {
-        guard let slot = store.index.slot(at: address, hash), decides(hash) else { return false }
-        let record = store.segments.bases.record(address)
+        guard let slot = table.index.slot(at: address, hash), decides(hash) else { return false }
+        let record = table.segments.bases.record(address)
         if record.contentType.isChunk, !record.isTombstone {
-            return examine(chunk: record, in: &store)
+            return examine(chunk: record, in: &table)
         }
-        guard policyMayTake(record, in: store) else { return false }
-        if slot.frequency == 0 || record.isExpired(at: store.now) {
+        guard policyMayTake(record, in: table) else { return false }
+        if slot.frequency == 0 || record.isExpired(at: table.now) {
             let earned = Self.sparedPerEvictedByte * record.footprint
-            sparableBytes = sparableBytes.map { min($0, store.capacity - earned) + earned }
-            evictAndNotify(record, slot, hash, in: &store)
+            sparableBytes = sparableBytes.map { min($0, table.capacity - earned) + earned }
+            evictAndNotify(record, slot, hash, in: &table)
             return true
         }
         if let sparable = sparableBytes, sparable >= record.footprint {
             sparableBytes = sparable - record.footprint
             return true
         }
-        if store.isInMainQueue(slot) || !isUrgent { age(record, slot, in: store) }
+        if table.isInMainQueue(slot) || !isUrgent { age(record, slot, in: table) }
         return true
     }
 
@@ -242,33 +218,33 @@ final class Evictor {
     /// A scan that is ahead of the reads keeps the order of the frequencies. If it levelled them, it
     /// would next evict the oldest values, which include the most popular.
     func age(
-        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, in store: borrowing RecordStore
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, in table: borrowing RecordTable
     ) {
-        let isAhead = scan.isAheadOfReads(liveBytes: store.liveBytes)
-        if store.isInMainQueue(slot) {
+        let isAhead = scan.isAheadOfReads(liveBytes: table.liveBytes)
+        if table.isInMainQueue(slot) {
             slot.frequency = isAhead ? slot.frequency - 1 : slot.frequency / 2
         } else if !isAhead {
             slot.frequency = 1
         }
-        scan.didSpare(record.footprint, liveBytes: store.liveBytes)
+        scan.didSpare(record.footprint, liveBytes: table.liveBytes)
     }
 
     /// A chunk goes with its root. But a root that is rewritten all the time is never scanned, so if
     /// the scan finds nothing else, such a collection is what fills the memory.
-    private func examine(chunk record: RecordView, in store: inout RecordStore) -> Bool {
-        guard !store.configuration.evictsOnlyExpiring else { return false }
-        if scan.isStuck(liveBytes: store.liveBytes),
+    private func examine(chunk record: RecordView, in table: inout RecordTable) -> Bool {
+        guard !table.configuration.evictsOnlyExpiring else { return false }
+        if scan.isStuck(liveBytes: table.liveBytes),
             let chunk = InternalKey.parseChunk(Array(record.key))
         {
-            evictCollection(chunk.collection, in: &store)
+            evictCollection(chunk.collection, in: &table)
         }
         return true
     }
 
     /// The tombstone of a delete is never evicted: it must stay until all owners have it. Neither
     /// is a commit record or a system record, which no client could write again.
-    private func policyMayTake(_ record: RecordView, in store: borrowing RecordStore) -> Bool {
-        if store.configuration.evictsOnlyExpiring {
+    private func policyMayTake(_ record: RecordView, in table: borrowing RecordTable) -> Bool {
+        if table.configuration.evictsOnlyExpiring {
             return record.isExpiring && !record.contentType.isPinned && !record.contentType.isChunk
                 && !record.isExpired(at: time + .milliseconds(1))
         }
@@ -276,7 +252,7 @@ final class Evictor {
         if InternalKey.contains(record.key), InternalKey.isSystemRecord(Array(record.key)) {
             return false
         }
-        return record.isExpired(at: store.now)
+        return record.isExpired(at: table.now)
             || !record.isTombstone && !record.contentType.isPinned
     }
 
@@ -285,12 +261,12 @@ final class Evictor {
     /// Evicts a record by this store's own decision, and notifies the other owners.
     private func evictAndNotify(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
-        in store: inout RecordStore
+        in table: inout RecordTable
     ) {
-        guard !store.configuration.evictsOnlyExpiring else {
-            return replaceByTombstone(record, slot, hash, in: &store)
+        guard !table.configuration.evictsOnlyExpiring else {
+            return replaceByTombstone(record, slot, hash, in: &table)
         }
-        if record.isExpired(at: store.now) {
+        if record.isExpired(at: table.now) {
             counts.expired += 1
         } else {
             counts.unread += 1
@@ -299,8 +275,8 @@ final class Evictor {
         notices.queueForOwners(record.key, version)
         let collection = record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
         history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
-        remove(record, slot, hash, from: &store)
-        if let collection { evictChunks(of: collection, upTo: version, in: &store) }
+        remove(record, slot, hash, from: &table)
+        if let collection { evictChunks(of: collection, upTo: version, in: &table) }
     }
 
     /// Evicts a value under `volatile-s3fifo`. It becomes a tombstone with the very next version, so
@@ -308,7 +284,7 @@ final class Evictor {
     /// only a later round of tombstone GC can purge it.
     private func replaceByTombstone(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
-        in store: inout RecordStore
+        in table: inout RecordTable
     ) {
         guard let version = record.version.afterEviction else { return }
         let evictedAt = time + .milliseconds(1)
@@ -316,46 +292,50 @@ final class Evictor {
             key: record.key, version: version, kind: .tombstone, expiry: evictedAt,
             contentType: .bytes, partition: record.partition,
             value: UnsafeRawBufferPointer(start: nil, count: 0))
-        guard let address = store.segments.append(source.size, mayUseReserve: true) else { return }
+        guard let address = table.allocate(source.size, mayUseReserve: true) else { return }
         counts.unread += 1
         notices.queueForOwners(record.key, version, expiry: evictedAt)
-        store.write(source, hash, at: address, replacing: record, in: slot, isCopy: false)
+        table.write(
+            source, hash, at: address, replacing: record, isCopy: false,
+            hasEvicted: !history.isEmpty)
+        if table.configuration.evicts { willReplace(record, slot, with: source, hash, in: table) }
+        table.supersede(record, in: slot, by: address)
     }
 
     /// Applies another owner's eviction of `version`. Returns whether a record was removed.
     func follow(
         evictionOf key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion,
-        in store: inout RecordStore
+        in table: inout RecordTable
     ) -> Bool {
-        let slot = store.slot(of: key, hash)
-        let stored = slot.map { store.record(in: $0) }
+        let slot = table.slot(of: key, hash)
+        let stored = slot.map { table.record(in: $0) }
         // The key has been written again since.
         if let stored, stored.version > version { return false }
         history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
         defer {
-            if store.chunks > 0 {
-                evictChunks(of: GrepvineKey(Array(key)), upTo: version, in: &store)
+            if table.collections.chunkCount > 0 {
+                evictChunks(of: GrepvineKey(Array(key)), upTo: version, in: &table)
             }
         }
         guard let slot, let stored, !stored.isDeleted else { return false }
         if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
-            store.markCollectionChanged(chunk.collection)
+            table.markCollectionChanged(chunk.collection)
         } else {
             counts.byPeer += 1
         }
-        remove(stored, slot, hash, from: &store)
+        remove(stored, slot, hash, from: &table)
         return true
     }
 
     /// Repeats a batch of logged `PeerEvictionNotice`s after a restart, without counting them.
-    func replay(_ batch: [UInt8], in store: inout RecordStore) {
+    func replay(_ batch: [UInt8], in table: inout RecordTable) {
         let before = counts
         defer { counts = before }
         batch.withUnsafeBytes { bytes in
             var remaining = bytes
             while let (key, version, _, size) = PeerEvictionNotice.first(of: remaining) {
-                let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
-                _ = follow(evictionOf: key, hash, upTo: version, in: &store)
+                let hash = table.index.hash(of: key, Slot(of: key.bytes).partition)
+                _ = follow(evictionOf: key, hash, upTo: version, in: &table)
                 remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
             }
         }
@@ -363,64 +343,64 @@ final class Evictor {
 
     /// Evicts a chunked collection as a whole, and notifies the other owners
     /// (docs/design/data-types.md). Does nothing if the key holds no such collection.
-    func evictCollection(_ collection: GrepvineKey, in store: inout RecordStore) {
-        guard let root = store.find(collection), !root.isTombstone, root.contentType.isChunked
+    func evictCollection(_ collection: GrepvineKey, in table: inout RecordTable) {
+        guard let root = table.find(collection), !root.isTombstone, root.contentType.isChunked
         else {
             return
         }
         let version = root.version
         counts.unread += 1
         notices.queueForOwners(root.key, version)
-        evict(collection, in: &store)
-        evictChunks(of: collection, upTo: version, in: &store)
+        evict(collection, in: &table)
+        evictChunks(of: collection, upTo: version, in: &table)
     }
 
     /// Evicts whatever record the key has, and notifies nobody.
-    func evict(_ key: GrepvineKey, in store: inout RecordStore) {
-        let hash = store.hash(of: key)
-        guard let slot = key.bytes.withUnsafeBytes({ store.slot(of: $0, hash) }) else { return }
-        let record = store.record(in: slot)
+    func evict(_ key: GrepvineKey, in table: inout RecordTable) {
+        let hash = table.hash(of: key)
+        guard let slot = key.bytes.withUnsafeBytes({ table.slot(of: $0, hash) }) else { return }
+        let record = table.record(in: slot)
         history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
-        remove(record, slot, hash, from: &store)
+        remove(record, slot, hash, from: &table)
     }
 
     /// Evicts the chunks that a root of this version can list. Newer chunks belong to a write that
     /// is still in flight.
     private func evictChunks(
-        of collection: GrepvineKey, upTo version: GrepvineVersion, in store: inout RecordStore
+        of collection: GrepvineKey, upTo version: GrepvineVersion, in table: inout RecordTable
     ) {
-        let names = store.chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
+        let names = table.chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
         for name in names {
             let chunk = InternalKey.chunk(name, of: collection)
-            if let stored = store.find(chunk), stored.version <= version {
-                evict(chunk, in: &store)
+            if let stored = table.find(chunk), stored.version <= version {
+                evict(chunk, in: &table)
             }
         }
     }
 
     private func remove(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
-        from store: inout RecordStore
+        from table: inout RecordTable
     ) {
         costlyInvariant(
             record.clock
                 <= history.limit(of: EvictionHistory.keyID(of: record.key), hash.partition),
             rule: "E1", "the history covers the evicted version \(record.version)")
-        if store.segments.isPersistent { notices.queueForLog(record.key, record.version) }
-        willEvict(record, slot, hash, in: store)
-        store.remove(slot, hash)
+        if table.segments.isPersistent { notices.queueForLog(record.key, record.version) }
+        willEvict(record, slot, hash, in: table)
+        table.remove(slot, hash)
     }
 
     /// Accounts for an eviction under either policy, whichever owner has decided it.
     private func willEvict(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash,
-        in store: borrowing RecordStore
+        in table: borrowing RecordTable
     ) {
         scan.willEvict(record.footprint)
-        guard record.isLive(at: store.now), !record.contentType.isChunk else { return }
-        let isInMain = store.isInMainQueue(slot)
-        if isInMain { scan.willEvictFromMain(record.footprint, liveBytes: store.liveBytes) }
-        ghosts.insert(hash, fromMain: isInMain, storedKeys: store.liveKeys)
+        guard record.isLive(at: table.now), !record.contentType.isChunk else { return }
+        let isInMain = table.isInMainQueue(slot)
+        if isInMain { scan.willEvictFromMain(record.footprint, liveBytes: table.liveBytes) }
+        ghosts.insert(hash, fromMain: isInMain, storedKeys: table.liveKeys)
     }
 
     // MARK: Writes and reads
@@ -443,22 +423,22 @@ final class Evictor {
     func willReplace(
         _ stored: RecordView, _ slot: UnsafeMutablePointer<UInt64>,
         with source: RecordWriter.Source,
-        _ hash: KeyHash, in store: borrowing RecordStore
+        _ hash: KeyHash, in table: borrowing RecordTable
     ) {
         if source.kind == .value {
             let isRead =
                 stored.isTombstone
-                ? startsAsRead(source, hash, storedKeys: store.liveKeys) : store.isInMainQueue(slot)
+                ? startsAsRead(source, hash, storedKeys: table.liveKeys) : table.isInMainQueue(slot)
             if isRead { slot.markAsRead() }
         } else if stored.contentType.isChunk {
             scan.countOrphans(-stored.footprint)
         } else if source.version == stored.version.afterEviction {
-            willEvict(stored, slot, hash, in: store)
+            willEvict(stored, slot, hash, in: table)
             guard stored.contentType.isChunked else { return }
             let collection = GrepvineKey(Array(stored.key))
-            for name in store.chunkNames(of: collection) {
+            for name in table.chunkNames(of: collection) {
                 scan.countOrphans(
-                    store.find(InternalKey.chunk(name, of: collection))?.footprint ?? 0)
+                    table.find(InternalKey.chunk(name, of: collection))?.footprint ?? 0)
             }
         }
     }
@@ -468,11 +448,11 @@ final class Evictor {
     func markAsRead(in partitions: PartitionSet) { unmarked.formUnion(partitions) }
 
     /// Returns whether another call is needed.
-    func continueMarking(in store: borrowing RecordStore) -> Bool {
+    func continueMarking(in table: borrowing RecordTable) -> Bool {
         var marked = 0
         while marked < Self.marksPerSlice, let partition = unmarked.popFirst() {
-            store.index.forEachSlot(in: partition) { $0.markAsRead() }
-            marked += store.keys(in: partition)
+            table.index.forEachSlot(in: partition) { $0.markAsRead() }
+            marked += table.keys(in: partition)
         }
         return !unmarked.isEmpty
     }

@@ -5,16 +5,16 @@ extension RecordStore {
     package var evictionMode: EvictionMode { evictor.mode }
 
     /// The number of the segment being scanned for eviction; 0 if there is none.
-    var evictionVictim: Int { evictor.victim(in: segments) }
+    var evictionVictim: Int { evictor.victim(in: table.segments) }
 
     /// Evicts values that have expired or were not read recently, scanning about `bytes` bytes. It
     /// makes room below `evictionThresholds.soft` for the writes of the next tick, so that they need
     /// not evict. Returns the bytes scanned, or 0 if there was nothing to do.
     @discardableResult
     package mutating func evict(budget bytes: Int, now: GrepvineTime) -> Int {
-        self.now = now
+        table.now = now
         guard configuration.evictsOrSpills else { return 0 }
-        return evictor.evictInBackground(bytes, in: &self)
+        return evict(bytes, for: evictor.headroom(in: table))
     }
 
     /// Ages the estimates that eviction keeps. Call about ten times per second.
@@ -31,7 +31,11 @@ extension RecordStore {
         guard configuration.evicts, mode != evictor.mode else { return }
         invariant(
             mode != .spilling || segmentLog != nil, rule: "D3", "only a store with a log spills")
-        if evictor.setMode(mode, in: &self) { reclaimSpilledValues() }
+        while evictor.mode == .spilling, evictionVictim != 0 {
+            guard spillGroup(force: false) != nil else { return }
+        }
+        evictor.setMode(mode)
+        reclaimSpilledValues()
     }
 
     /// Whether the key is in the ghost queue, so that a larger store would still hold it.
@@ -53,16 +57,16 @@ extension RecordStore {
 
     /// Returns whether another call is needed.
     @discardableResult
-    package mutating func continueMarking() -> Bool { evictor.continueMarking(in: self) }
+    package mutating func continueMarking() -> Bool { evictor.continueMarking(in: table) }
 
     /// The count of recent reads of a record's key, up to three.
     package func frequency(of record: RecordView) -> UInt8 {
-        UInt8(slot(of: record.key, hash(of: record))?.frequency ?? 0)
+        UInt8(table.slot(of: record.key, hash(of: record))?.frequency ?? 0)
     }
 
     /// Takes over the count of reads that another owner has for a record's key.
     package mutating func raiseFrequency(of record: RecordView, to frequency: UInt8) {
-        guard let slot = slot(of: record.key, hash(of: record)) else { return }
+        guard let slot = table.slot(of: record.key, hash(of: record)) else { return }
         slot.frequency = max(slot.frequency, min(Int(frequency), 3))
     }
 
@@ -70,13 +74,70 @@ extension RecordStore {
     /// reads, so it keeps the frequencies for as long as it finds unread values.
     package var isReceivingPartitions: Bool {
         get { evictor.sparableBytes != nil }
-        set { evictor.sparableBytes = newValue ? evictor.sparableBytes ?? capacity : nil }
+        set { evictor.sparableBytes = newValue ? evictor.sparableBytes ?? table.capacity : nil }
     }
 
     /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
     /// chunked collection.
     package mutating func evictCollection(_ collection: GrepvineKey) {
-        evictor.evictCollection(collection, in: &self)
+        evictor.evictCollection(collection, in: &table)
+    }
+}
+
+/// The steps of eviction and spilling, in which the other components take part.
+extension RecordStore {
+    /// Performs eviction work in proportion to the size of an incoming record.
+    mutating func evictInProportion(to size: Int) {
+        guard let (budget, share) = evictor.charge(size, in: table) else { return }
+        evict(budget, for: size, freeingAtMost: share)
+    }
+
+    /// Scans about `budget` bytes, until `size` more bytes fit or `share` bytes are freed. Returns
+    /// the bytes scanned.
+    @discardableResult
+    mutating func evict(_ budget: Int, for size: Int, freeingAtMost share: Int = .max) -> Int {
+        guard evictor.mode != .paused else { return 0 }
+        let isSpilling = evictor.mode == .spilling
+        let initialBytes = lastingBytes
+        var scanned = 0
+        while scanned < budget, evictor.needsRoom(for: size, in: table),
+            initialBytes - lastingBytes < share, !evictor.notices.isFull
+        {
+            // Expired values go first, because freeing them costs no key.
+            if scanned == 0 { table.expireUnlessIdle() }
+            let isUrgent = evictor.isUrgent(for: size, in: table)
+            if evictionVictim == 0 {
+                guard let victim = evictor.chooseVictim(in: table) else { break }
+                // The index is about to point at stubs instead of this segment's records, so it
+                // cannot be compacted any further.
+                if isSpilling { compactor.end(victim) }
+            }
+            let groupBytes =
+                isSpilling ? spillGroup(force: isUrgent) : evictGroup(isUrgent: isUrgent)
+            guard let groupBytes else { break }
+            scanned += groupBytes
+        }
+        return scanned
+    }
+
+    /// Spills the next few records of the victim. Returns the bytes scanned; nil if the scan cannot
+    /// continue now.
+    ///
+    /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
+    mutating func spillGroup(force: Bool) -> Int? {
+        let (end, isBlocked) = diskTier.spillGroup(
+            in: evictionVictim, from: evictor.position, force: force, in: &table, under: pressure)
+        guard !isBlocked else {
+            evictor.resume(at: end)
+            return nil
+        }
+        return evictor.didSpill(upTo: end, in: &table)
+    }
+
+    private mutating func evictGroup(isUrgent: Bool) -> Int {
+        let (scanned, hasPromoted) = evictor.evictGroup(isUrgent: isUrgent, in: &table)
+        if hasPromoted { compressor.didPromoteSegment() }
+        return scanned
     }
 }
 
@@ -111,7 +172,7 @@ extension RecordStore {
     }
 
     /// Repeats the evictions of a batch from `takeUnloggedEvictions` after a restart.
-    package mutating func restoreEvictions(_ batch: [UInt8]) { evictor.replay(batch, in: &self) }
+    package mutating func restoreEvictions(_ batch: [UInt8]) { evictor.replay(batch, in: &table) }
 
     /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
     /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
@@ -119,7 +180,7 @@ extension RecordStore {
     package mutating func evictRecord(
         of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion
     ) -> Bool {
-        evictor.follow(evictionOf: key, hash, upTo: version, in: &self)
+        evictor.follow(evictionOf: key, hash, upTo: version, in: &table)
     }
 }
 
@@ -191,7 +252,7 @@ extension RecordStore {
         for (name, clock) in entries { evictor.history.insert(name, partition, clock) }
         guard let names else { return }
         let history = evictor.history
-        _ = removeAll(in: partition) { record in
+        _ = table.removeAll(in: partition) { record in
             guard !record.isDeleted else { return false }
             if InternalKey.contains(record.key), InternalKey.isSystemRecord(Array(record.key)) {
                 return false

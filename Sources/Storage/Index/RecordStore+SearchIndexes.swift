@@ -18,13 +18,16 @@ extension RecordStore {
     /// Returns a job for the segment with the most unindexed bytes, of the main queue first; nil if
     /// no segment is due or there is no memory for its index.
     package func nextToIndex() -> SegmentIndexingJob? {
-        guard indexReservation.isComplete, MappingBudget.current.allows(.search) else { return nil }
-        let compressesSmallQueue = Compressor.compressesSmallQueue(in: self)
+        guard table.indexReservation.isComplete, MappingBudget.current.allows(.search) else {
+            return nil
+        }
+        let compressesSmallQueue = Compressor.compressesSmallQueue(in: table, compressionConditions)
         var best = (priority: 0, gain: 0, number: 0)
-        for number in segments.indexCandidates {
-            let state = segments.states[number]
+        for number in table.segments.indexCandidates {
+            let state = table.segments.states[number]
             let isLeaving =
-                state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
+                state.awaitsCompression && table.isCompressing(under: pressure)
+                && segmentLog?.isOutOfSpace != true
                 && (compressesSmallQueue || !state.isInSmallQueue)
             let priority = state.isInSmallQueue ? 0 : 1
             let gain = isLeaving ? 0 : gain(of: state)
@@ -32,44 +35,26 @@ extension RecordStore {
                 best = (priority, gain, number)
             }
         }
-        let state = segments.states[best.number]
-        guard let snapshot = state.snapshot(dictionaries.all) else { return nil }
-        let isScarce = usedBytes > capacity / 3 && !configuration.spills
+        let state = table.segments.states[best.number]
+        guard let snapshot = state.snapshot(table.dictionaries.all) else { return nil }
+        let isScarce = usedBytes > table.capacity / 3 && !configuration.spills
         return SegmentIndexingJob(
             snapshot: snapshot.withoutIndex,
-            maxBytes: isScarce ? state.liveBytes / Self.bytesPerIndexByte : nil,
+            maxBytes: isScarce ? state.liveBytes / RecordTable.bytesPerIndexByte : nil,
             number: best.number, serial: snapshot.serial)
-    }
-
-    /// The bytes of records for each byte of search index, once memory is scarce.
-    private static let bytesPerIndexByte = 8
-
-    /// The part of the capacity that search indexes take, whether they are built or not. It depends
-    /// on the records alone, unless the indexes exceed their share by 1/24 of the capacity.
-    func searchIndexBudget(adding added: (index: Int, covered: Int) = (0, 0)) -> Int {
-        let built = segments.totals.searchIndexBytes + added.index
-        // With spilling enabled, indexes are stored in files if possible and use no memory.
-        guard configuration.reservesSearchIndexes, configuration.memoryLimit != nil,
-            evictor.mode != .spilling
-        else { return built }
-        let share = (segments.totals.indexedBytes + added.covered) / Self.bytesPerIndexByte
-        return indexReservation.part(of: expectedIndexBytes) + max(0, built - share - capacity / 24)
-    }
-
-    private var expectedIndexBytes: Int {
-        (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
     }
 
     /// Whether the whole reservation fits beside the records that eviction cannot take.
     var canCompleteIndexReservation: Bool {
-        let missing = expectedIndexBytes - indexReservation.part(of: expectedIndexBytes)
+        let missing =
+            table.expectedIndexBytes - table.indexReservation.part(of: table.expectedIndexBytes)
         return evictor.mode == .spilling || unevictableBytes + missing <= evictionThresholds.soft
     }
 
     /// Whether another step of the reservation leaves eviction below its hard threshold.
     var canGrowIndexReservation: Bool {
         evictor.mode == .spilling
-            || lastingBytes + indexReservation.step(of: expectedIndexBytes)
+            || lastingBytes + table.indexReservation.step(of: table.expectedIndexBytes)
                 <= evictionThresholds.hard
     }
 
@@ -78,7 +63,7 @@ extension RecordStore {
     private func gain(of state: SegmentState) -> Int {
         let gain = state.tail - (state.searchIndex?.covered ?? 0)
         guard state.indexing.isDue(state, gain: gain) else { return 0 }
-        let estimate = configuration.spills ? 0 : state.liveBytes / Self.bytesPerIndexByte
+        let estimate = configuration.spills ? 0 : state.liveBytes / RecordTable.bytesPerIndexByte
         let expected = state.indexing.missingBytes > 0 ? state.indexing.missingBytes : estimate
         return hasMemory(forIndexOf: expected, state) ? gain : 0
     }
@@ -88,10 +73,12 @@ extension RecordStore {
         let added = bytes - (state.searchIndex?.footprint ?? 0)
         guard let limit = configuration.memoryLimit, added > 0 else { return true }
         let covered = state.liveBytes - state.indexedBytes
-        let growth = searchIndexBudget(adding: (added, covered)) - searchIndexBudget()
+        let growth =
+            table.searchIndexBudget(adding: (added, covered), under: pressure)
+            - table.searchIndexBudget(under: pressure)
         // Spilling a segment does not free its index.
-        let maxUsed = evictor.mode == .spilling ? evictionThresholds.soft : capacity
+        let maxUsed = evictor.mode == .spilling ? evictionThresholds.soft : table.capacity
         return growth <= max(0, maxUsed - usedBytes)
-            && allocatedBytes + added + 3 * segments.maxSegmentSize <= limit
+            && allocatedBytes + added + 3 * table.segments.maxSegmentSize <= limit
     }
 }

@@ -31,7 +31,7 @@ struct LiveRecordBatch {
     }
 }
 
-extension RecordStore {
+extension RecordTable {
     /// Collects the next few live records of a segment and prefetches their index entries in
     /// stages.
     @inline(__always)

@@ -57,7 +57,7 @@ enum LogMarker {
             switch record.key.last.map(Unicode.Scalar.init) {
             case "b":
                 try? LogMarker.batch(
-                    size: Int(min(value.read(UInt64.self), UInt64(RecordStore.maxBatchSize))))
+                    size: Int(min(value.read(UInt64.self), UInt64(RecordTable.maxBatchSize))))
             case "f": try? LogMarker.follows(value.read())
             case "i": try? LogMarker.includes(value.read())
             case "s": try? LogMarker.synced(value.read())

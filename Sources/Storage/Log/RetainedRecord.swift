@@ -41,10 +41,11 @@ extension RecordStore {
     /// from decompression.
     package func retain(_ record: RecordView) -> RetainedRecord {
         guard !record.isStub,
-            let slot = index.slot(of: record.key, hash(of: record), segments.bases)
+            let slot = table.slot(of: record.key, hash(of: record))
         else { return RetainedRecord(record, in: nil) }
         let address = RecordAddress(slot: slot.pointee)
-        let isStored = segments.bases.record(address).start == record.start
-        return RetainedRecord(record, in: isStored ? segments.states[address.segment].segment : nil)
+        let isStored = table.segments.bases.record(address).start == record.start
+        return RetainedRecord(
+            record, in: isStored ? table.segments.states[address.segment].segment : nil)
     }
 }

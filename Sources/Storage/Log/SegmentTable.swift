@@ -169,9 +169,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return true
     }
 
-    /// Marks the record at `address` as dead. Frees a sealed segment when its last record dies, and
-    /// returns whether it did.
-    mutating func markDead(_ address: RecordAddress, _ size: Int) -> Bool {
+    /// Marks the record at `address` as dead. Frees a sealed segment when its last record dies.
+    mutating func markDead(_ address: RecordAddress, _ size: Int) {
         let number = address.segment
         costlyInvariant(
             !states[number].isFree && !states[number].dead.contains(address.offset), rule: "W6",
@@ -195,13 +194,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
                 isEmpty = states[number].deadBytes == states[number].tail
             }
         }
-        if isEmpty {
-            free(number)
-            return true
-        }
+        if isEmpty { return free(number) }
         totals.bitmapBytes += states[number].dead.insert(
             address.offset, capacity: states[number].capacity)
-        return false
     }
 
     mutating func updateCompression(_ number: Int, _ change: (inout CompressionProgress) -> Void) {
@@ -676,7 +671,7 @@ extension SegmentTable {
         marker.record.withSource { source in
             let address = allocate(source.size, from: open[SegmentCategory.new.rawValue])
             RecordWriter.write(source, at: bases.pointer(address))
-            _ = markDead(address, source.size)
+            markDead(address, source.size)
         }
     }
 }

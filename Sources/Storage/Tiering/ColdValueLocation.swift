@@ -20,18 +20,18 @@ package struct ColdValueLocation: Sendable {
 
 extension RecordStore {
     /// Whether any values have been spilled to disk.
-    package var hasColdValues: Bool { segments.totals.coldBytes > 0 }
+    package var hasColdValues: Bool { table.hasColdValues }
 
     /// Returns the cold values of these keys that are not in the page cache, so that reading them
     /// would block.
     package func nonResidentValues(of keys: some Sequence<Prefetch>) -> [ColdValueLocation] {
         var values: [ColdValueLocation] = []
         for key in keys where key.use == .value {
-            index.forEachCandidate(for: key.hash) { candidate in
-                let record = segments.bases.record(candidate)
+            table.index.forEachCandidate(for: key.hash) { candidate in
+                let record = table.segments.bases.record(candidate)
                 guard record.isStub else { return }
                 let address = record.coldAddress
-                guard let segment = segments.states[address.segment].segment else { return }
+                guard let segment = table.segments.states[address.segment].segment else { return }
                 let value = ColdValueLocation(
                     segment: segment, range: address.offset..<address.offset + record.size)
                 if !value.isResident { values.append(value) }
@@ -42,5 +42,5 @@ extension RecordStore {
 
     /// Drops the process's resident pages of cold segments and file-backed search indexes. The
     /// kernel keeps them in its page cache while memory allows.
-    package func dropColdPages() { diskTier.dropPages(of: segments) }
+    package func dropColdPages() { diskTier.dropPages(of: table.segments) }
 }

@@ -3,8 +3,8 @@ import GrepvineDistCore
 /// Values on disk, for data sets larger than memory (docs/design/storage.md). A *spilled* record is
 /// replaced in memory by a stub, and its value is read from the write-ahead log.
 ///
-/// The `Evictor` chooses the records, by the scan with which it otherwise evicts them. A segment
-/// whose records all have stubs is *cold*: it has left memory, and the `Compactor` reclaims it by
+/// The eviction scan chooses the segments, in the order in which it otherwise evicts from them. A
+/// segment whose records all have stubs is *cold*: it has left memory, and compaction reclaims it by
 /// loading its live records again.
 final class DiskTier {
     /// What has become of a record that compaction has reached in a cold segment.
@@ -35,27 +35,43 @@ final class DiskTier {
 
     // MARK: Leaving memory
 
+    /// Spills the next few records of a segment. Returns the offset at which to continue, and
+    /// whether space ran out there.
+    func spillGroup(
+        in segment: Int, from start: Int, force: Bool, in table: inout RecordTable,
+        under pressure: MemoryPressure
+    ) -> (end: Int, isBlocked: Bool) {
+        var group = table.group(in: segment, from: start)
+        for number in 0..<group.count {
+            let (address, hash) = group[number]
+            guard spill(address, hash, force: force, in: &table, under: pressure) else {
+                return (address.offset, true)
+            }
+        }
+        return (group.end, false)
+    }
+
     /// Replaces one record with a stub, or moves it to another segment if it must stay in memory:
     /// it was read recently, is a tombstone, or is no larger than its stub. Returns false if there
     /// is no space.
     ///
     /// - Parameter force: Also spills a recently read record, because memory is nearly exhausted.
     func spill(
-        _ address: RecordAddress, _ hash: KeyHash, force: Bool, in store: inout RecordStore
+        _ address: RecordAddress, _ hash: KeyHash, force: Bool, in table: inout RecordTable,
+        under pressure: MemoryPressure
     ) -> Bool {
-        let slot = store.slot(ofLiveRecordAt: address, hash)
-        let record = store.segments.bases.record(address)
-        if record.isExpiring, record.isExpired(at: store.now) {
-            return store.convertToTombstone(record, slot)
+        let slot = table.slot(ofLiveRecordAt: address, hash)
+        let record = table.segments.bases.record(address)
+        if record.isExpiring, record.isExpired(at: table.now) {
+            return table.convertToTombstone(record, slot)
         }
         let wasRead = slot.frequency > 0
         slot.frequency = 0
         guard record.isWorthSpilling else {
-            return store.compactor.move(record, slot, to: .unspillable, in: &store)
+            return table.move(record, slot, to: .unspillable, under: pressure)
         }
-        if wasRead, !force { return store.compactor.move(record, slot, to: .main, in: &store) }
-        guard let stub = store.appendStub(of: record, at: address) else { return false }
-        KeyIndex.move(slot, to: stub)
+        if wasRead, !force { return table.move(record, slot, to: .main, under: pressure) }
+        guard table.replaceByStub(record, in: slot) else { return false }
         spilledValues += 1
         return true
     }
@@ -72,73 +88,62 @@ final class DiskTier {
 
     func resetCounts() { spilledValues = 0 }
 
-    /// Returns the address that the key index should hold for a record restored from a previous
-    /// boot: the record's own address or, if its segment stays on disk, that of a new stub or copy.
-    func addressToIndex(
-        of record: RecordView, at address: RecordAddress, in store: inout RecordStore
-    ) -> RecordAddress {
-        guard store.segments.states[address.segment].isCold else { return address }
-        if !record.isWorthSpilling,
-            let copy = store.segments.append(copyOf: record, to: .unspillable)
-        {
-            store.markDead(address, record.size)
-            return copy
-        }
-        // A stub needs no disk space, so this works even if copying the record has failed.
-        if let stub = store.appendStub(of: record, at: address) { return stub }
-        fatalError("out of memory while loading the keys of records on disk")
-    }
-
     // MARK: Returning to memory
 
     /// Whether a cold segment should be compacted: a fifth of their bytes is dead, or the policy
     /// has changed to one that keeps all values in memory.
     @inline(__always)
-    func needsCompaction(in store: borrowing RecordStore) -> Bool {
-        guard store.hasColdValues else { return false }
-        if loadsAllValues { return store.usedBytes <= store.evictionThresholds.hard }
-        guard store.segments.totals.coldDeadBytes * 5 > store.segments.totals.coldBytes else {
+    func needsCompaction(in table: borrowing RecordTable, under pressure: MemoryPressure) -> Bool {
+        guard table.hasColdValues else { return false }
+        if loadsAllValues {
+            return table.usedBytes(under: pressure)
+                <= table.evictionThresholds(under: pressure).hard
+        }
+        guard table.segments.totals.coldDeadBytes * 5 > table.segments.totals.coldBytes else {
             return false
         }
-        return !store.isNearLimit
+        return !table.isNearLimit(under: pressure)
     }
 
     /// Notes that compaction starts on another segment.
     func beginCompaction() { readUpTo = 0 }
 
     /// Loads the record at which compaction stands in a cold segment, if that record is live.
-    func loadRecord(at address: RecordAddress, in store: inout RecordStore) -> LoadResult {
-        guard isResident(from: address.offset, in: store.segments.states[address.segment]) else {
+    func loadRecord(
+        at address: RecordAddress, in table: inout RecordTable, under pressure: MemoryPressure
+    ) -> LoadResult {
+        guard isResident(from: address.offset, in: table.segments.states[address.segment]) else {
             return .blocked
         }
-        let bytes = store.segments.writtenBytes(at: address)
+        let bytes = table.segments.writtenBytes(at: address)
         guard let record = RecordView.validated(bytes, checkingCRC: true, isStored: true) else {
-            return salvage(address.segment, in: &store)
+            return salvage(address.segment, in: &table, under: pressure)
         }
         let size = record.size
-        guard !store.segments.states[address.segment].dead.contains(address.offset) else {
+        guard !table.segments.states[address.segment].dead.contains(address.offset) else {
             return .loaded(size: size)
         }
         // A misdirected write can leave a record with a valid checksum that has no stub.
-        guard let slot = store.slot(of: record.key, store.hash(of: record)) else {
-            return salvage(address.segment, in: &store)
+        guard let slot = table.slot(of: record.key, table.hash(of: record)) else {
+            return salvage(address.segment, in: &table, under: pressure)
         }
-        return load(slot, in: &store) ? .loaded(size: size) : .blocked
+        return load(slot, in: &table, under: pressure) ? .loaded(size: size) : .blocked
     }
 
     /// Under `s3fifo`, lets compaction load the values that are only on disk, because the eviction
-    /// scan never visits them. If the data exceeds the memory limit, they are evicted instead.
-    func reclaimValues(in store: inout RecordStore) {
+    /// scan never visits them. Returns whether they must be evicted instead, because the data exceeds
+    /// the memory limit.
+    func reclaimValues(in table: borrowing RecordTable, under pressure: MemoryPressure) -> Bool {
         loadsAllValues = false
-        guard store.isEvicting, store.hasColdValues, !store.configuration.evictsOnlyExpiring,
-            let limit = store.configuration.memoryLimit
-        else { return }
-        let stubBytes = store.segments.states.reduce(0) {
+        guard table.isEvicting(under: pressure), table.hasColdValues,
+            !table.configuration.evictsOnlyExpiring,
+            let limit = table.configuration.memoryLimit
+        else { return false }
+        let stubBytes = table.segments.states.reduce(0) {
             $0 + ($1.queue == .stubs ? $1.liveBytes : 0)
         }
-        loadsAllValues = store.dataBytes - stubBytes <= limit
-        guard !loadsAllValues else { return }
-        for partition in Partition.all { evictValues(of: partition, in: &store) }
+        loadsAllValues = table.dataBytes(under: pressure) - stubBytes <= limit
+        return !loadsAllValues
     }
 
     func stopReclaiming() { loadsAllValues = false }
@@ -158,37 +163,29 @@ final class DiskTier {
     }
 
     /// Copies a spilled record back into memory, replacing its stub.
-    private func load(_ slot: UnsafeMutablePointer<UInt64>, in store: inout RecordStore) -> Bool {
-        let stub = store.record(in: slot)
-        if stub.isExpiring, stub.isExpired(at: store.now) {
-            return store.convertToTombstone(stub, slot)
+    private func load(
+        _ slot: UnsafeMutablePointer<UInt64>, in table: inout RecordTable,
+        under pressure: MemoryPressure
+    ) -> Bool {
+        let stub = table.record(in: slot)
+        if stub.isExpiring, stub.isExpired(at: table.now) {
+            return table.convertToTombstone(stub, slot)
         }
-        if !store.dictionaries.outdated.isEmpty,
-            store.fullCompaction.recompress(
-                at: stub.coldAddress, slot, to: .main, mayUseReserve: true, in: &store)
-        {
-            return true
-        }
-        let size = stub.size
-        guard store.replaceByFullRecord(stub, in: slot) else { return false }
-        store.compactor.countCopy(of: size)
-        return true
+        return table.replaceByFullRecord(stub, in: slot, under: pressure)
     }
 
-    private func evictValues(of partition: Partition, in store: inout RecordStore) {
+    /// Returns the spilled values of a partition that `s3fifo` may evict.
+    func evictableValues(of partition: Partition, in table: borrowing RecordTable) -> [(
+        key: [UInt8], version: GrepvineVersion
+    )] {
         var spilled: [(key: [UInt8], version: GrepvineVersion)] = []
-        store.forEachRecord(in: partition) { record in
+        table.forEachRecord(in: partition) { record in
             guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
                 !record.contentType.isPinned
             else { return }
             spilled.append((Array(record.key), record.version))
         }
-        for (key, version) in spilled {
-            key.withUnsafeBytes { key in
-                let hash = store.hash(of: key, partition: partition)
-                _ = store.evictRecord(of: key, hash, upTo: version)
-            }
-        }
+        return spilled
     }
 
     // MARK: Corruption
@@ -198,31 +195,33 @@ final class DiskTier {
     func takeCorruptPartitions() -> [Partition] { exchange(&corruptPartitions, with: []) }
 
     /// Removes a corrupt record, so that anti-entropy restores it from the other replicas.
-    func dropCorrupt(_ address: RecordAddress, _ hash: KeyHash, in store: inout RecordStore) {
+    func dropCorrupt(_ address: RecordAddress, _ hash: KeyHash, in table: inout RecordTable) {
         corruptPartitions.append(hash.partition)
-        store.remove(address, hash)
+        table.remove(address, hash)
     }
 
     /// Recovers the records of a corrupt cold segment. Record boundaries after the corruption are
     /// known only from the stubs that point into the segment, so each stub's record is verified and
     /// either loaded into memory or dropped.
-    func salvage(_ number: Int, in store: inout RecordStore) -> LoadResult {
-        let size = store.segments.states[number].tail
-        let bases = store.segments.bases
+    func salvage(_ number: Int, in table: inout RecordTable, under pressure: MemoryPressure)
+        -> LoadResult
+    {
+        let size = table.segments.states[number].tail
+        let bases = table.segments.bases
         var stubs: [RecordAddress] = []
         for partition in Partition.all {
-            store.index.forEachSlot(in: partition) { slot in
+            table.index.forEachSlot(in: partition) { slot in
                 let address = RecordAddress(slot: slot.pointee)
                 let record = bases.record(address)
                 if record.isStub, record.coldAddress.segment == number { stubs.append(address) }
             }
         }
-        let hashes = stubs.map { store.hash(of: bases.record($0)) }
+        let hashes = stubs.map { table.hash(of: bases.record($0)) }
         for (address, hash) in zip(stubs, hashes) {
-            guard let slot = store.index.slot(at: address, hash) else { continue }
-            if !store.record(in: slot).isFullRecordValid {
-                dropCorrupt(address, hash, in: &store)
-            } else if !load(slot, in: &store) {
+            guard let slot = table.index.slot(at: address, hash) else { continue }
+            if !table.record(in: slot).isFullRecordValid {
+                dropCorrupt(address, hash, in: &table)
+            } else if !load(slot, in: &table, under: pressure) {
                 return .blocked
             }
         }

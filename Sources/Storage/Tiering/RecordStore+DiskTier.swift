@@ -7,8 +7,8 @@ extension RecordStore {
     package mutating func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let record = access(key, hash) else { return nil }
         if let original = original(of: record) { return original }
-        if let slot = slot(of: key, hash) {
-            diskTier.dropCorrupt(RecordAddress(slot: slot.pointee), hash, in: &self)
+        if let slot = table.slot(of: key, hash) {
+            diskTier.dropCorrupt(RecordAddress(slot: slot.pointee), hash, in: &table)
         }
         return nil
     }
@@ -20,8 +20,8 @@ extension RecordStore {
 
     /// Loads the valid records of a corrupt segment on disk into memory, and drops the others.
     package mutating func salvage(serial: UInt64) {
-        let number = segments.states.firstIndex { $0.isCold && $0.serial == serial }
-        if let number { _ = diskTier.salvage(number, in: &self) }
+        let number = table.segments.states.firstIndex { $0.isCold && $0.serial == serial }
+        if let number { _ = diskTier.salvage(number, in: &table, under: pressure) }
     }
 
     package var hasCorruptRecords: Bool { diskTier.hasCorruptRecords }
@@ -34,5 +34,14 @@ extension RecordStore {
 
     /// Under `s3fifo`, returns the values that are only on disk to memory, or evicts them if they do
     /// not fit.
-    package mutating func reclaimSpilledValues() { diskTier.reclaimValues(in: &self) }
+    package mutating func reclaimSpilledValues() {
+        guard diskTier.reclaimValues(in: table, under: pressure) else { return }
+        for partition in Partition.all {
+            for (key, version) in diskTier.evictableValues(of: partition, in: table) {
+                key.withUnsafeBytes { key in
+                    _ = evictRecord(of: key, hash(of: key, partition: partition), upTo: version)
+                }
+            }
+        }
+    }
 }

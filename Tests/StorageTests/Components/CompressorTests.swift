@@ -10,8 +10,13 @@ struct CompressorTests {
     private var compressor: Compressor { test.store.compressor }
 
     private func nextJob() throws -> CompressionJob {
-        let job = compressor.nextJob(in: &test.store)
+        let job = compressor.nextJob(in: &test.store.table, test.store.compressionConditions)
         return try #require(job)
+    }
+
+    @discardableResult
+    private func apply(_ result: CompressionJob.Result) -> Int? {
+        compressor.apply(result, to: &test.store.table, test.store.compressionConditions)
     }
 
     @Test("a probe precedes the first batch, and only applying a batch changes the store")
@@ -22,10 +27,11 @@ struct CompressorTests {
             Issue.record("the first job is no probe")
             return
         }
-        compressor.apply(probe.run(), to: &test.store)
+        #expect(apply(probe.run()) == nil)
         let result = try nextJob().run()
         #expect(test.compression.values == 0)
-        compressor.apply(result, to: &test.store)
+        let freed = try #require(apply(result))
+        #expect(freed > 0 && freed == test.statistics.deadBytes)
         #expect(test.compression.values > 0)
         #expect(test.snapshot().records.byKey == records.byKey)
     }
@@ -33,11 +39,11 @@ struct CompressorTests {
     @Test("a batch does not bring back the values that were overwritten while it ran")
     func overwritten() throws {
         test.write(records)
-        compressor.apply(try nextJob().run(), to: &test.store)
+        apply(try nextJob().run())
         let result = try nextJob().run()
         let newer = (0..<200).map { Record.sample($0, generation: 2) }
         test.write(newer)
-        compressor.apply(result, to: &test.store)
+        apply(result)
         #expect(!result.offsets.isEmpty)
         #expect(test.compression.values == 0)
         #expect(test.snapshot().records.byKey == newer.byKey)

@@ -11,9 +11,10 @@ struct DiskTierTests {
     /// Offers a record to the tier, and returns whether it is a stub afterwards.
     private func spill(_ record: Record, force: Bool) throws -> Bool {
         let hash = test.hash(record.key)
-        let found = record.key.bytes.withUnsafeBytes { test.store.slot(of: $0, hash) }
+        let found = record.key.bytes.withUnsafeBytes { test.store.table.slot(of: $0, hash) }
         let address = RecordAddress(slot: try #require(found).pointee)
-        let hasSpace = tier.spill(address, hash, force: force, in: &test.store)
+        let hasSpace = tier.spill(
+            address, hash, force: force, in: &test.store.table, under: test.store.pressure)
         #expect(hasSpace)
         return test.store.find(record.key)?.isStub == true
     }
