@@ -41,7 +41,8 @@ package final class Membership {
     var probing = ProbeTracker()
     var seeds: SeedList
     var pulls: MemberTablePullTracker
-    private var strangerTable = StrangerTable()
+    private var otherClusters = OtherClusters()
+    private var duplicates: DuplicateDetector
     private var nextGossip = Instant(nanoseconds: .min)
     /// The cached result of `nextMemberDeadline`, and the table revision for which it is valid.
     private var cachedMemberDeadline: (revision: UInt64, at: Instant)?
@@ -56,18 +57,6 @@ package final class Membership {
     private var hasStarted = false
     /// When `start` was called.
     private var startTime = Instant.distantFuture
-    /// When the latest ping that a first node has acknowledged was sent (rule P5).
-    private var firstNodeRunningAt: Instant?
-    /// The boot epoch that the process started with, even if it has been raised since.
-    private let firstBootEpoch: UInt64
-    /// When this node first knew of another live member.
-    private var firstContact: Instant?
-    /// The last ping sent to a possible duplicate of this node.
-    private var lastChallenge: (nonce: UInt64, at: Instant)?
-    /// The highest boot epoch of a duplicate that has contacted this node and does not replace it.
-    private var refusedBootEpoch: UInt64 = 0
-    /// The highest boot epoch under which a peer has listed this node's id at another address.
-    private var listedBootEpoch: UInt64 = 0
     /// The highest plausible boot epoch; updates above it are rejected. Boot epochs are start
     /// times, so the caller advances this limit with its own clock.
     package var maxBootEpoch = GossipLimit.maxCounter / 2
@@ -99,7 +88,7 @@ package final class Membership {
             "boot epoch \(identity.bootEpoch) is out of range")
         id = identity.id
         clusterID = metadata.clusterID
-        firstBootEpoch = identity.bootEpoch
+        duplicates = DuplicateDetector(firstBootEpoch: identity.bootEpoch)
         self.configuration = configuration
         envelope = GossipDatagramFraming(cluster: cluster, isEncrypted: isEncrypted)
         health = LocalHealth(limit: configuration.maxLocalHealthMultiplier)
@@ -113,7 +102,10 @@ package final class Membership {
         table.insert(
             MemberRecord(update, now: .start, retry: RetrySchedule(next: .start, delay: .zero)))
     }
+}
 
+/// The caller's commands.
+extension Membership {
     /// Contacts the seeds and starts probing.
     package func start(now: Instant, into effects: inout [GossipEffect]) {
         defer { flush(into: &effects) }
@@ -135,7 +127,7 @@ package final class Membership {
         compensateForPause(now: now)
         if !hasLeft {
             handleProbeTimeouts(now: now)
-            expireStrangers(now: now)
+            otherClusters.expire(heardBefore: now - strangerRetention, &seeds)
             contactSeeds(now: now)
             probeNext(now: now)
         }
@@ -268,11 +260,14 @@ package final class Membership {
     /// past. A late wake therefore always means that the caller was late.
     private func schedule(now: Instant) {
         guard hasStarted else { return }
-        if firstContact == nil, !isIsolated { firstContact = now }
+        if !duplicates.hasHadContact, !isIsolated { duplicates.recordFirstContact(at: now) }
         compensateForPause(now: now)
         nextWake = max(now, earliestWake())
     }
+}
 
+/// Queries about the members.
+extension Membership {
     /// All known members in ascending id order, including this node and dead or departed members.
     package var members: [MemberSnapshot] { table.peers.map(view) }
 
@@ -335,7 +330,10 @@ package final class Membership {
     private func updateSelf(_ change: (inout MemberRecord) -> Void) {
         table.update(localIndex, change)
     }
+}
 
+/// Deadlines, and their extension while this node is slow or paused.
+extension Membership {
     /// Returns the earliest pending deadline. It is derived from the current state, so no timer has
     /// to be set or cancelled.
     private func earliestWake() -> Instant {
@@ -344,8 +342,8 @@ package final class Membership {
         guard !hasLeft else { return wake }
         wake = min(wake, probing.wake(grace: grace(for:)), nextSeedContact, nextMemberDeadline)
         if !isIsolated { wake = min(wake, probing.next) }
-        if let oldest = strangerTable.entries.first {
-            wake = min(wake, oldest.heardAt + strangerRetention)
+        if let heardAt = otherClusters.oldestHeardAt {
+            wake = min(wake, heardAt + strangerRetention)
         }
         return wake
     }
@@ -468,7 +466,10 @@ package final class Membership {
         dissemination.remove(id)
         deduplicators[id] = nil
     }
+}
 
+/// Failure detection: direct and indirect probes, and the suspicions that follow them (rule S4).
+extension Membership {
     /// Starts the periodic probe if it is due: one member per probe interval, scaled by the local
     /// health multiplier.
     private func probeNext(now: Instant) {
@@ -649,7 +650,7 @@ package final class Membership {
             $0.verifiedAddress = origin.address
             $0.recordRoundTrip(now - probe.sent)
         }
-        if table.peers[index].isFirstNode { firstNodeRunningAt = probe.sent }
+        if table.peers[index].isFirstNode { otherClusters.recordFirstNode(runningAt: probe.sent) }
         completeProbe(nonce, isHealthy: healthy)
         compare(digest, with: origin, now: now)
     }
@@ -673,7 +674,10 @@ package final class Membership {
             pingMessage(relay.nonce, target), to: peer.address, about: target,
             limit: min(configuration.maxPacketSize, isVerified(origin) ? .max : origin.size / 2))
     }
+}
 
+/// Updates about other members and about this node (rules S1, S2).
+extension Membership {
     /// Applies a membership update from a peer, disseminates any change and reports it to the
     /// caller.
     ///
@@ -855,7 +859,7 @@ package final class Membership {
         }
         guard update.address == localMember.address || !update.state.liveness.isLive else {
             if update.state.bootEpoch <= maxBootEpoch {
-                listedBootEpoch = max(listedBootEpoch, update.state.bootEpoch)
+                duplicates.recordListing(under: update.state.bootEpoch)
             }
             return supersedeDuplicate()
         }
@@ -901,7 +905,10 @@ package final class Membership {
         updateSelf { $0.state.incarnation = max($0.state.incarnation, incarnation) + 1 }
         disseminate(id, .state)
     }
+}
 
+/// Incoming datagrams.
+extension Membership {
     /// Handles one raw datagram from the socket. Safe for arbitrary input: malformed bytes are
     /// counted and rejected.
     package func receive(
@@ -950,7 +957,7 @@ package final class Membership {
             receiveFromSelf(datagram, origin, now: now)
             return
         }
-        forgetStranger(origin)
+        otherClusters.forget(origin, &seeds)
         // Reply to a request for the member table (a pull) before applying its updates, so that a
         // node that returns at a new address still finds its old address in the reply. Another
         // process with the same id may still be running there.
@@ -1018,7 +1025,10 @@ package final class Membership {
         receive(datagram, origin, now: now)
         schedule(now: now)
     }
+}
 
+/// Outgoing datagrams, with the updates that they carry and their size limits (rules S5, S6).
+extension Membership {
     /// Encodes a datagram body, padded so that the datagram has at least `minimum` bytes.
     private func body(
         _ message: GossipMessage, _ updates: PacketSection = PacketSection(capacity: 0),
@@ -1183,7 +1193,7 @@ extension Membership {
     /// Whether a first node may have stopped. When it starts again, it serves as a second cluster
     /// until a seed leads to it, so the seeds are asked early and often.
     private var awaitsFirstNode: Bool {
-        let atSeeds = seeds.seeds.compactMap(liveMember).filter(isFirstNode)
+        let atSeeds = seeds.seeds.compactMap { $0.liveMember(in: table) }.filter(isFirstNode)
         guard atSeeds.isEmpty else { return !atSeeds.allSatisfy(links.contains) }
         return table.nonAlive.contains(where: isFirstNode)
     }
@@ -1192,40 +1202,24 @@ extension Membership {
         member != id && table[member]?.isFirstNode == true
     }
 
-    /// The live node of this cluster that replied from a seed; nil if there is none.
-    private func liveMember(at seed: SeedList.Seed) -> NodeID? {
-        guard case .member(let member) = seed.responder, table.liveness(of: member)?.isLive == true
-        else { return nil }
-        return member
-    }
-
     /// Whether a seed leads to this node's cluster, and need not be asked. A load balancer that has
     /// answered with this node, or with another that has no cluster, may know more nodes.
     private func isSettled(_ seed: SeedList.Seed) -> Bool {
-        guard clusterID != NodeID.none, let member = liveMember(at: seed) else { return false }
+        guard clusterID != NodeID.none, let member = seed.liveMember(in: table) else {
+            return false
+        }
         return member != id && (links.contains(member) || !isFirstNode(member))
-    }
-
-    private func isAnswering(_ seed: SeedList.Seed) -> Bool {
-        if case .stranger = seed.responder { true } else { liveMember(at: seed) != nil }
     }
 
     package func removeSeeds(_ addresses: [GrepvineAddress]) { seeds.remove(addresses) }
 
     /// Whether a node answers at every address of every seed.
     package var haveAllSeedsAnswered: Bool {
-        unreachableSeeds.isEmpty && seeds.seeds.allSatisfy(isAnswering)
+        unreachableSeeds.isEmpty && seeds.seeds.allSatisfy { $0.isAnswering(in: table) }
     }
 
     /// The configured seeds, as addresses or hostnames, that lead to no live node.
-    package var unreachableSeeds: [GrepvineAddress] {
-        let unreachable = seeds.seeds.filter { $0.name == nil && !isAnswering($0) }.map(\.address)
-        let names = seeds.hostnames.filter { name in
-            !name.resolvesToSelf
-                && !seeds.seeds.contains { $0.name == name.address && isAnswering($0) }
-        }
-        return unreachable + names.map(\.address)
-    }
+    package var unreachableSeeds: [GrepvineAddress] { seeds.unreachable(in: table) }
 
     private var nextSeedContact: Instant {
         let maxDelay = maxSeedDelay
@@ -1256,7 +1250,7 @@ extension Membership {
     /// isolated or has no cluster, and while an outdated record may be what leads to a stranger.
     private var resolveInterval: Duration {
         if awaitsFirstNode { return configuration.probeInterval }
-        let isSearching = isIsolated || clusterID == NodeID.none || !strangerTable.entries.isEmpty
+        let isSearching = isIsolated || clusterID == NodeID.none || !otherClusters.isEmpty
         return isSearching
             ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
     }
@@ -1506,39 +1500,22 @@ extension MembershipUpdate {
     }
 }
 
-/// Detection of two processes that use the same node id (rule S1).
-///
-/// A starting node pings the address at which peers list its id. A reply echoes the random nonce
-/// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry
-/// belongs to a previous boot. Both processes log a conflict. The other members ignore the newcomer
-/// until they suspect the first process, which therefore continues undisturbed.
-///
-/// An established node may be replaced while it is unreachable or paused. When it returns, it pings
-/// its replacement in the same way and stops if the replacement replies.
+/// Messages between two processes that use this node's id; `DuplicateDetector` decides (rule S1).
 extension Membership {
-    /// How long a node counts as a newcomer after its first contact with the cluster. A newcomer
-    /// stops if it finds an established process with the same node id.
-    private static var probation: Duration { .seconds(10) }
-
-    /// Returns whether this node joined so recently that it must yield to an established process
-    /// with the same node id. A node that has seeds or other topology members but has reached none
-    /// of them stays a newcomer, however long it runs.
-    private func isNewcomer(now: Instant) -> Bool {
+    private func ownClaim(now: Instant) -> DuplicateDetector.Claim {
         let isStandalone = seeds.isEmpty && pinned.allSatisfy { $0 == id }
-        guard let probationStart = firstContact ?? (isStandalone ? startTime : nil) else {
-            return true
-        }
-        return now < probationStart + Self.probation
+        return duplicates.claim(
+            bootEpoch: localMember.state.bootEpoch,
+            standaloneSince: isStandalone ? startTime : nil, now: now)
     }
 
-    /// Pings an address at which another process may be using this node's id, at most once per
-    /// second.
+    private func isNewcomer(now: Instant) -> Bool { !ownClaim(now: now).isEstablished }
+
+    /// Pings an address at which another process may be using this node's id.
     func challenge(_ address: GrepvineAddress, now: Instant) {
         guard address != localMember.address, !hasLeft,
-            lastChallenge.map({ $0.at + .seconds(1) <= now }) ?? true
+            let nonce = duplicates.beginChallenge(now: now, &random)
         else { return }
-        let nonce = random.next()
-        lastChallenge = (nonce, now)
         sendBare(pingMessage(nonce, id), to: address, limit: configuration.maxPacketSize)
     }
 
@@ -1558,32 +1535,29 @@ extension Membership {
         else { return }
         switch datagram.message {
         case .ping(let nonce, id, _)
-        where nonce == lastChallenge?.nonce && datagram.sender == identity:
+        where duplicates.isChallenge(nonce) && datagram.sender == identity:
             // The node has challenged itself: it advertises a host name, and now has the IP address
             // to which another member's name still resolves.
             return
         case .ping(let nonce, id, _), .pull(let nonce, _):
             pending.append(.rejected(.duplicateID(id, address: origin.address)))
+            let claim = ownClaim(now: now)
             let reply = GossipMessage.duplicateNode(
-                nonce: nonce, established: !isNewcomer(now: now), firstBootEpoch: firstBootEpoch)
+                nonce: nonce, established: claim.isEstablished,
+                firstBootEpoch: claim.firstBootEpoch)
             sendBare(reply, to: origin.address, limit: origin.size)
             refuse(datagram.sender.bootEpoch)
         case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):
-            guard lastChallenge?.nonce == nonce || pulls.take(nonce) != nil else { return }
-            lastChallenge = nil
+            guard duplicates.isChallenge(nonce) || pulls.take(nonce) != nil else { return }
+            duplicates.endChallenge()
             pending.append(.rejected(.duplicateID(id, address: origin.address)))
-            let theirs = datagram.sender.bootEpoch
-            // Decide which of two processes with the same node id must stop. A newcomer (recently
-            // joined) always yields to an established process. Between two newcomers the earlier
-            // start wins; between two established processes the higher boot epoch wins.
-            let mustYield =
-                isNewcomer(now: now)
-                ? isEstablished || theirFirstBootEpoch < firstBootEpoch
-                : isEstablished && theirs > localMember.state.bootEpoch
-            if mustYield {
+            let theirs = DuplicateDetector.Claim(
+                isEstablished: isEstablished, firstBootEpoch: theirFirstBootEpoch,
+                bootEpoch: datagram.sender.bootEpoch)
+            if ownClaim(now: now).yields(to: theirs) {
                 pending.append(.displaced(by: origin.address))
             } else if !isEstablished {
-                refuse(theirs)
+                refuse(theirs.bootEpoch)
             }
             return
         default: break
@@ -1593,21 +1567,22 @@ extension Membership {
 
     private func refuse(_ bootEpoch: UInt64) {
         guard bootEpoch <= maxBootEpoch else { return }
-        refusedBootEpoch = max(refusedBootEpoch, bootEpoch)
+        duplicates.refuse(bootEpoch)
         supersedeDuplicate()
     }
 
-    /// Requests a boot epoch above that of a refused duplicate, if a peer has taken the duplicate
-    /// for a restart of this node. Only a higher boot epoch switches that peer back. The duplicate
-    /// may have answered it in this node's name, so the caller recovers as after a loss of data.
+    /// Requests a boot epoch above that of a refused duplicate that a peer follows. The duplicate
+    /// may have answered that peer in this node's name, so the caller recovers as after a loss of
+    /// data.
     private func supersedeDuplicate() {
-        guard listedBootEpoch > localMember.state.bootEpoch, listedBootEpoch <= refusedBootEpoch
-        else { return }
-        pending.append(.bootEpochBehind(known: refusedBootEpoch))
+        guard let known = duplicates.bootEpochToExceed(own: localMember.state.bootEpoch) else {
+            return
+        }
+        pending.append(.bootEpochBehind(known: known))
     }
 }
 
-/// The other members' side.
+/// Processes that claim the id of another member (rule S1).
 extension Membership {
     /// Whether this node is joining a cluster whose topology it does not have yet.
     private var isJoining: Bool { clusterID != metadata.clusterID }
@@ -1663,8 +1638,7 @@ extension Membership {
     }
 }
 
-/// Nodes outside this node's cluster (rule P5). A seed or the address of a dead member can lead to
-/// one. The two nodes then exchange summaries, and the caller decides what follows from them.
+/// Messages to and from nodes outside this node's cluster; `OtherClusters` decides (rule P5).
 extension Membership {
     /// How long a stranger is remembered. A seed or member that leads to one is asked once in every
     /// probe interval.
@@ -1673,31 +1647,24 @@ extension Membership {
     /// The size in bytes of a datagram with a summary.
     private var summarySize: Int { envelope.overhead + GossipLimit.summaryBodySize }
 
+    private var home: OtherClusters.Home {
+        OtherClusters.Home(
+            node: localMember, clusterID: clusterID, members: table, seeds: seeds,
+            addedSeeds: addedSeeds, hasMoved: hasMoved)
+    }
+
     /// The nodes of other clusters that this node has heard from recently.
     package var strangers: [Stranger] {
-        let known = strangerTable.entries.filter { $0.theirs.size > 0 && $0.clusterID != clusterID }
-        guard !known.isEmpty else { return [] }
-        let own = ownSummary
-        return known.map { entry in
-            var stranger = entry
-            stranger.ours = addressed(own, to: entry.id, in: entry.clusterID)
-            stranger.seed = seed(leadingTo: entry.id, in: entry.clusterID)
-            return stranger
-        }
+        otherClusters.isEmpty ? [] : otherClusters.strangers(of: home)
     }
 
     /// Whether a configured seed leads to another cluster.
-    package var hasForeignSeed: Bool {
-        configuredSeeds.contains { seed in
-            guard case .stranger(_, let cluster)? = seed.responder else { return false }
-            return cluster != NodeID.none && cluster != clusterID
-        }
-    }
+    package var hasForeignSeed: Bool { home.hasForeignSeed }
 
     /// Sends a summary to a member that has restarted and has no cluster, before it forms another.
     package func introduceCluster(to member: NodeID) {
         guard clusterID != NodeID.none, !hasLeft, let peer = table[member] else { return }
-        let summary = addressed(ownSummary, to: member, in: NodeID.none)
+        let summary = otherClusters.summary(of: home, for: member, in: NodeID.none)
         sendSummary(.summary(nonce: nil, summary), to: peer.address, limit: summarySize)
     }
 
@@ -1728,9 +1695,9 @@ extension Membership {
         broadcasts = TransmitLimitedQueue()
         deduplicators = [:]
         links = []
-        strangerTable = StrangerTable()
+        otherClusters.forgetAll()
         seeds.restart()
-        firstContact = nil
+        duplicates.forgetContact()
         schedule(now: now)
     }
 
@@ -1743,7 +1710,7 @@ extension Membership {
         case .summary(let nonce, let summary):
             let stranger = Stranger(
                 id: origin.id, clusterID: datagram.clusterID, address: origin.address, heardAt: now,
-                theirs: summary, ours: ownSummary)
+                theirs: summary, ours: home.summary)
             return handleSummary(of: stranger, nonce: nonce, origin, now: now)
         case .ping(let nonce, _, _), .pull(let nonce, _):
             sendSummary(nonce: nonce, to: origin, in: datagram.clusterID, now: now)
@@ -1768,15 +1735,13 @@ extension Membership {
             case .liveMember: return
             }
         }
-        strangerTable.record(stranger)
-        seeds.forgetStrangers(except: strangerTable.entries)
+        otherClusters.record(stranger, &seeds)
         if nonce != nil { sendSummary(nonce: nil, to: origin, in: stranger.clusterID, now: now) }
         pending.append(.strangerSeen)
     }
 
     /// Schedules the next probe of a dead member at whose address a stranger has answered. Returns
-    /// false if that is of no concern: the topology has no such member, the cluster is no fork, and
-    /// the stranger is not that member in a cluster to which a seed leads.
+    /// false if that stranger is of no concern.
     private func keepProbing(_ member: NodeID, answeredBy stranger: Stranger, now: Instant)
         -> Bool
     {
@@ -1784,26 +1749,22 @@ extension Membership {
             return false
         }
         let delay = configuration.probeInterval
-        let isNamesake = table.peers[index].name == stranger.theirs.name
-        if table.peers[index].isPinned || stranger.clusterID.high == clusterID.high
-            || isNamesake && !seedNodes(in: stranger.clusterID).isEmpty
-        {
+        switch home.relation(of: stranger, toDead: table.peers[index]) {
+        case .related:
             table.update(index) { $0.retry = RetrySchedule(next: now + delay, delay: delay) }
             return true
-        }
-        // A node without a cluster may yet turn out to be the member, and so may a namesake while a
-        // seed may be restarting. Any other has taken its address for good.
-        if stranger.clusterID != NodeID.none, !isNamesake || unreachableSeeds.isEmpty {
+        case .unrelated:
             table.update(index) { $0.retry = RetrySchedule(next: .distantFuture, delay: delay) }
+            return false
+        case .undecided: return false
         }
-        return false
     }
 
     private func sendSummary(
         nonce: UInt64?, to origin: PacketOrigin, in cluster: NodeID, now: Instant
     ) {
         guard origin.size >= summarySize else { return }
-        var summary = addressed(ownSummary, to: origin.id, in: cluster)
+        var summary = otherClusters.summary(of: home, for: origin.id, in: cluster)
         if hasStarted { summary.uptime = now - startTime }
         sendSummary(.summary(nonce: nonce, summary), to: origin.address, limit: origin.size)
     }
@@ -1815,148 +1776,5 @@ extension Membership {
         invariant(
             datagram.count == summarySize, rule: "S6", "a summary has \(datagram.count) bytes")
         emit(datagram, message, to: address, limit: limit)
-    }
-
-    private var configuredSeeds: [SeedList.Seed] {
-        seeds.seeds.filter { !addedSeeds.contains($0.name ?? $0.address) }
-    }
-
-    /// The part of a summary that does not depend on its receiver.
-    private var ownSummary: ClusterSummary {
-        let formed = table.peers.filter(\.hasTopology).map(\.versionedMetadata.metadata)
-        var summary = ClusterSummary(name: localMember.name)
-        summary.size = UInt16(clamping: formed.count)
-        summary.epoch = formed.map(\.topologyEpoch).max() ?? 0
-        summary.isDisposable = formed.allSatisfy { $0.isDiskless && $0.evictsAnyKey }
-        // A node that another deployment has lost to this cluster must not speak for it. Its seeds
-        // differ from those of the members, or lead elsewhere although their text is equal.
-        let members = table.peers.filter { $0.isPinned || $0.hasTopology }
-        let digest = metadata.seedDigest
-        let leadsElsewhere = hasForeignSeed
-        let agreeing = members.count { member in
-            let other = member.versionedMetadata.metadata
-            return member.id == id
-                || other.seedDigest == digest && other.hasForeignSeed == leadsElsewhere
-        }
-        if members.isEmpty || agreeing * 2 > members.count { summary.seedDigest = digest }
-        var ownSeeds = Set(configuredSeeds.compactMap(liveMember))
-        if seeds.entries(for: localMember.address).contains(where: { !addedSeeds.contains($0) }) {
-            ownSeeds.insert(id)
-        }
-        summary.ownSeeds = UInt16(clamping: ownSeeds.count)
-        if localMember.isFirstNode {
-            let firstNodes = table.peers.count { $0.hasTopology && $0.isFirstNode }
-            summary.firstNodes = UInt16(clamping: firstNodes)
-        }
-        summary.isSelfSeeded =
-            !hasMoved && !leadsElsewhere && unreachableSeeds.allSatisfy(addedSeeds.contains)
-        return summary
-    }
-
-    private func addressed(_ own: ClusterSummary, to receiver: NodeID, in cluster: NodeID)
-        -> ClusterSummary
-    {
-        var summary = own
-        let seedsInCluster = seedNodes(in: cluster)
-        summary.seedsInReceiversCluster = UInt16(clamping: seedsInCluster.count)
-        func namesakes(of node: NodeID) -> [MemberRecord] {
-            let name = strangerTable.stranger(node, in: cluster)?.theirs.name
-            return table.peers.filter { $0.id != id && ($0.id == node || $0.name == name) }
-        }
-        let formerSeeds = seedsInCluster.filter { !namesakes(of: $0).isEmpty }
-        let successors = strangerTable.entries.filter {
-            $0.clusterID == cluster && $0.succeedsMember
-        }
-        summary.formerMembers = UInt16(clamping: formerSeeds.union(successors.map(\.id)).count)
-        summary.isReceiverFormerSeed = formerSeeds.contains(receiver)
-        summary.isReceiverMember = namesakes(of: receiver).contains(where: \.isPinned)
-        if seedsInCluster.contains(receiver),
-            let stranger = strangerTable.stranger(receiver, in: cluster)
-        {
-            summary.isReceiverInPlaceOfFirstNode = mayBeLostFirstNode(stranger, own)
-        }
-        return summary
-    }
-
-    /// Whether a stranger to which a seed leads may be a first node that this cluster has lost.
-    private func mayBeLostFirstNode(_ stranger: Stranger, _ own: ClusterSummary) -> Bool {
-        // A node that has run beside the first node is not its next start.
-        if let firstNodeRunningAt, stranger.runningSince < firstNodeRunningAt { return false }
-        let addresses = [stranger.address, seed(leadingTo: stranger.id, in: stranger.clusterID)]
-        let known = table.peers.filter { $0.id != id && $0.versionedMetadata.version > 0 }
-        let hasLost = known.contains {
-            $0.isFirstNode && ($0.liveness != .alive || addresses.contains($0.address))
-        }
-        guard !hasLost else { return true }
-        guard !known.contains(where: { addresses.contains($0.address) }) else { return false }
-        // Nobody remembers the lost member after a day, or after all members have restarted. What
-        // remains of a first node is that the cluster's seeds lead to none of its members.
-        return own.seedDigest != 0 && own.ownSeeds == 0
-    }
-
-    /// The nodes of another cluster to which the configured seeds lead.
-    private func seedNodes(in cluster: NodeID) -> Set<NodeID> {
-        var nodes: Set<NodeID> = []
-        for case .stranger(let node, clusterID: cluster)? in configuredSeeds.map(\.responder) {
-            nodes.insert(node)
-        }
-        return nodes
-    }
-
-    private func seed(leadingTo node: NodeID, in cluster: NodeID) -> GrepvineAddress? {
-        let seed = seeds.seeds.first { $0.responder == .stranger(node, clusterID: cluster) }
-        return seed.map { $0.name ?? $0.address }
-    }
-
-    private func expireStrangers(now: Instant) {
-        guard !strangerTable.entries.isEmpty else { return }
-        strangerTable.remove(heardBefore: now - strangerRetention)
-        seeds.forgetStrangers(except: strangerTable.entries)
-    }
-
-    /// Forgets the sender of a datagram of this cluster as a stranger.
-    private func forgetStranger(_ origin: PacketOrigin) {
-        guard !strangerTable.entries.isEmpty else { return }
-        strangerTable.remove(origin.id, at: origin.address)
-        seeds.forgetStrangers(except: strangerTable.entries)
-    }
-}
-
-/// The sender, source address and size of a received datagram. The size limits any reply to an
-/// unverified source.
-struct PacketOrigin {
-    let id: NodeID
-    let address: GrepvineAddress
-    let size: Int
-}
-
-/// A count-prefixed list of encoded items that must fit into the remaining space of a datagram.
-struct PacketSection {
-    private(set) var bytes: [UInt8] = []
-    private var count: UInt8 = 0
-    let capacity: Int
-
-    init(capacity: Int) { self.capacity = capacity }
-
-    var isEmpty: Bool { count == 0 }
-
-    /// Whether even the smallest possible item would no longer fit.
-    var isFull: Bool { capacity - bytes.count < 36 || count == .max }
-
-    /// Appends an item. Returns false, and appends nothing, if the item does not fit.
-    @discardableResult
-    mutating func add(_ value: some WireValue) -> Bool {
-        guard count < .max, bytes.count < capacity else { return false }
-        var item = ByteWriter(capacity: 128)
-        value.write(to: &item)
-        guard bytes.count + item.bytes.count <= capacity else { return false }
-        bytes.append(contentsOf: item.bytes)
-        count += 1
-        return true
-    }
-
-    func write(into writer: inout ByteWriter) {
-        writer.write(count)
-        writer.write(raw: bytes)
     }
 }

@@ -17,6 +17,17 @@ struct SeedList: Sendable {
         var delay: Duration
         /// The node that replied last. Behind a load balancer, the next reply may differ.
         var responder: Responder?
+
+        /// The live node of this cluster that has replied; nil if there is none.
+        func liveMember(in table: MemberTable) -> NodeID? {
+            guard case .member(let member) = responder, table.liveness(of: member)?.isLive == true
+            else { return nil }
+            return member
+        }
+
+        func isAnswering(in table: MemberTable) -> Bool {
+            if case .stranger = responder { true } else { liveMember(in: table) != nil }
+        }
     }
 
     /// A node that has replied from a seed address.
@@ -55,6 +66,16 @@ struct SeedList: Sendable {
     }
 
     var isEmpty: Bool { seeds.isEmpty && hostnames.isEmpty }
+
+    /// The entries of the list, as addresses or hostnames, that lead to no live node.
+    func unreachable(in table: MemberTable) -> [GrepvineAddress] {
+        let literals = seeds.filter { $0.name == nil && !$0.isAnswering(in: table) }
+        let names = hostnames.filter { name in
+            !name.resolvesToSelf
+                && !seeds.contains { $0.name == name.address && $0.isAnswering(in: table) }
+        }
+        return literals.map(\.address) + names.map(\.address)
+    }
 
     /// The entries of the list that stand for this node's own address, which is never asked.
     func entries(for localAddress: GrepvineAddress) -> [GrepvineAddress] {
