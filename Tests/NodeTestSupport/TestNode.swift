@@ -94,7 +94,7 @@ final class TestNode {
                 return (parts.dropLast().joined(separator: " "), String(parts[parts.count - 1]))
             })
     }
-    var hasOpenGreps: Bool { !node.greps.streams.isEmpty || !node.greps.localSearches.isEmpty }
+    var hasOpenGreps: Bool { !node.greps.streams.isEmpty || node.searches.count > 0 }
 
     /// Executes the task of a worker thread synchronously. Returns false for other effects.
     func search(_ effect: NodeEffect) -> Bool {

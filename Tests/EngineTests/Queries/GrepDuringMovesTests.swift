@@ -60,7 +60,7 @@ struct GrepDuringMovesTests {
         #expect(fanOut.shares.map(\.owner.high) == [2, 3])
         let message = GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("v"))
         let skipped = cluster.nodes[0].change {
-            $0.greps.skippedPartitions(of: message, epoch: 3, $0.context, $0.replica)
+            $0.searches.skippedPartitions(of: message, epoch: 3, $0.context, $0.replica)
         }
         #expect(skipped.unavailable == partitions)
     }

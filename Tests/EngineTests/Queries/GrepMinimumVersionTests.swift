@@ -95,7 +95,7 @@ struct GrepMinimumVersionTests {
         let all = PartitionSet(Partition.all)
         let named = [GrepQuery.KeyVersion("k", MinimumVersionCase.version(seen.seen))]
         func skippedPartitions(_ partitions: PartitionSet) -> SkippedPartitions {
-            test.node.greps.skippedPartitions(
+            test.node.searches.skippedPartitions(
                 of: GrepOpenMessage(
                     partitions: partitions, after: nil, query: Self.query(named)),
                 epoch: test.node.context.epoch, test.node.context, test.node.replica)

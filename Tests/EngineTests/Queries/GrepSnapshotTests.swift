@@ -28,8 +28,8 @@ struct GrepSnapshotTests {
         let owner = test.cluster.nodes[1].node
         test.store("large", nil, 2, on: [1])
         owner.context.setMemoryShare(share)
-        owner.greps.tick(owner.context, owner.replica)
-        return owner.greps.retainedBytes
+        owner.searches.tick(owner.context, owner.replica)
+        return owner.searches.retainedBytes
     }
 
     @Test(
@@ -50,7 +50,7 @@ struct GrepSnapshotTests {
 
     private func startSlices(in test: QuorumGrepCluster) {
         #expect(freeSegment(in: test, share: 1 << 19) == 0)
-        let searches = test.cluster.nodes[1].node.greps.localSearches.values
+        let searches = test.cluster.nodes[1].node.searches.running.values
         #expect(searches.map { $0.sliced != nil } == [true])
     }
 
@@ -88,7 +88,7 @@ struct GrepSnapshotTests {
         } afterSnapshots: {
             startSlices(in: test)
         } afterStep: { step in
-            #expect(owner.greps.localSearches.values.allSatisfy { $0.segments.isEmpty })
+            #expect(owner.searches.running.values.allSatisfy { $0.segments.isEmpty })
             guard step.isMultiple(of: 5) else { return }
             owner.withReplica { replica, context in
                 _ = replica.beginFullCompaction()
