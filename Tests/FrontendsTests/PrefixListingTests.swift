@@ -65,7 +65,7 @@ struct PrefixListingTests {
         func index() {
             for test in cluster.nodes {
                 for _ in 0..<40 {
-                    test.change { $0.replica.beginMaintenance($0.context) }
+                    test.change { $0.maintenance.beginCycle($0.context, $0.replica) }
                     test.change { $0.indexer.tick($0.context, $0.replica) }
                     let effects = test.effects
                     test.node.effects = []

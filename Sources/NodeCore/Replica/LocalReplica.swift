@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineGossip
 package import GrepvineStorage
 import GrepvineTransport
 
@@ -7,7 +6,8 @@ import GrepvineTransport
 ///
 /// Records, purge horizons, promises and the write-ahead log must change together, so every change
 /// to them is in this file and the rest of the node can only read them. The extensions in other
-/// files validate requests and build replies on top of these methods.
+/// files validate requests and build replies on top of these methods. Only `StoreMaintenance`
+/// borrows the store itself.
 package final class LocalReplica {
     package private(set) var store: RecordStore
     /// The purge horizon of each partition (rules T2–T4).
@@ -15,7 +15,6 @@ package final class LocalReplica {
     /// The Paxos promises that this replica has made (rule C2).
     package private(set) var promises = PaxosPromises()
     private(set) var persistence = PersistenceState()
-    package private(set) var maintenance = StoreMaintenance()
     private(set) var evictionRole = EvictionRole()
 
     // The following properties may be changed from other files: they do not depend on the records,
@@ -906,38 +905,18 @@ extension LocalReplica {
     func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
 }
 
-/// Background work: expiry, compaction, compression and indexes.
+/// Changes of the store that need no horizon or promise: compaction, compression and indexes.
 extension LocalReplica {
-    /// The periodic work.
+    /// The periodic work on the log, the lease and the saved replies.
     package func tick(_ context: NodeContext) {
-        beginMaintenance(context)
-        context.readReports.send(context)
-        requestRoom(context)
-        continueCompression(after: nil, context)
         persistence.appendProgress(to: &store, context)
         watchAbsentOwners(context)
         partitions.lease.update(context)
-        checkIsolation(context)
         replyCache.expire(now: context.now.instant)
     }
 
-    package func beginMaintenance(_ context: NodeContext) {
-        evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
-        store.use(hugePages: !moves.isUnderLoad)
-        maintenance.beginCycle(&store, context)
-        searchDemand.tick(at: context.now.instant)
-        guard context.configuration.indexesForGrep else { return }
-        store.tickIndexing(isSearched: searchDemand.hasEarnedIndexes)
-    }
-
-    package func continueMaintenance(_ context: NodeContext) {
-        maintenance.runSlice(&store, context)
-    }
-
-    /// Applies the result of a compression job, if there is one, and starts the next.
-    package func continueCompression(after job: CompressionJob.Result?, _ context: NodeContext) {
-        maintenance.compress(after: job, &store, context)
-    }
+    /// Lends the store to the background work.
+    func withStore(_: StoreMaintenance.Permit, _ work: (inout RecordStore) -> Void) { work(&store) }
 
     /// Compresses for writes to come, unless eviction can make room for them.
     package func compress(toFit size: Int) {
@@ -958,17 +937,6 @@ extension LocalReplica {
 
     package func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
 
-    /// The fraction of the memory limit that the store yields in one step. It is less than the
-    /// distance between the soft and the hard threshold of eviction.
-    private static let yieldStepDivisor = 256
-
-    /// Moves `RecordStore.yieldedBytes` towards a target, in steps that eviction can follow. The store
-    /// keeps at least half of its limit.
-    package func yield(_ bytes: Int, of limit: Int) {
-        store.yieldedBytes = min(
-            bytes, limit / 2, store.yieldedBytes + limit / Self.yieldStepDivisor)
-    }
-
     package func setDigestSecret(_ secret: SipHash.Key) { store.setDigestSecret(secret) }
 
     func keepDigestHistory(_ isKept: Bool) { store.keepDigestHistory(isKept) }
@@ -981,63 +949,9 @@ extension LocalReplica {
     func takeChangedCollections() -> [GrepvineKey] { store.takeChangedCollections() }
 }
 
-/// Eviction. An owner that evicts notifies the others (rule E1). Following a notice is
-/// always safe, because a replica remembers the versions that it has evicted.
+/// Evictions, which a replica remembers (rule E1). `EvictionExchange` has the messages about them.
 extension LocalReplica {
-    /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
-    /// owner.
-    package func sendEvictionNotices(_ context: NodeContext) {
-        guard store.hasEvictionNotices else { return }
-        let notices = store.takeEvictionNotices()
-        guard let topology = context.topology else { return }
-        var batches = [[UInt8]](repeating: [], count: topology.members.count)
-        let own = topology.position(of: context.id)
-        notices.withUnsafeBytes { bytes in
-            var remaining = bytes
-            while let (key, _, _, size) = PeerEvictionNotice.first(of: remaining) {
-                let notice = UnsafeRawBufferPointer(rebasing: remaining[..<size])
-                for owner in topology.ownerIndexes(of: Slot(of: key.bytes).partition)
-                where Int(owner) != own {
-                    batches[Int(owner)] += notice
-                }
-                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
-            }
-        }
-        for (member, batch) in zip(topology.members, batches) {
-            context.sendEvictionNotices(batch, to: member.id)
-        }
-    }
-
-    /// Applies the `PeerEvictionNotice`s that another owner sent. Returns false at the first
-    /// malformed notice; the notices before it remain applied.
-    package func handleEvict(
-        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: NodeContext
-    ) -> Bool {
-        var remaining = body
-        while !remaining.isEmpty {
-            guard let (key, version, expiry, size) = PeerEvictionNotice.first(of: remaining) else {
-                return false
-            }
-            let partition = Slot(of: key.bytes).partition
-            if context.isOwner(of: partition),
-                context.topology?.isOwner(peer, of: partition) == true,
-                context.clock.observe(version.clock, at: context.now.wall)
-            {
-                let hash = store.hash(of: key, partition: partition)
-                if let expiry {
-                    // Owners often evict the same value at once, and keep the latest tombstone.
-                    let stored = store.find(key, hash)
-                    if stored?.version != version || stored?.expiry.map({ $0 < expiry }) != false {
-                        mergeEviction(of: key, version, at: expiry, context)
-                    }
-                } else {
-                    evict(key, hash, upTo: version)
-                }
-            }
-            remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
-        }
-        return true
-    }
+    func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
 
     /// Evicts a key that another owner has evicted.
     func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion) {
@@ -1057,22 +971,11 @@ extension LocalReplica {
 
     func evictCollection(_ key: GrepvineKey) { store.evictCollection(key) }
 
-    /// Evicts for another owner, which may not decide evictions itself.
-    package func makeRoom(_ request: RoomRequestMessage, for peer: NodeID, _ context: NodeContext) {
-        guard let topology = context.topology, !evictionRole.isDeferring,
-            !topology.partitions(sharedBy: context.id, and: peer).isEmpty
-        else { return }
-        let count = topology.partitions(ownedBy: context.id).count
-        store.makeRoom(request.bytesToEvict(usedBytes: store.usedBytes, partitions: count))
-    }
+    func makeRoom(_ bytes: Int) { store.makeRoom(bytes) }
 
-    /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
-    /// and ready before its next tick.
-    package func resumeEviction(_ context: NodeContext) {
-        guard store.evictionMode == .paused, context.evicts,
-            SettingsComparison(context)?.allowsEviction == true
-        else { return }
-        beginMaintenance(context)
+    /// Decides again in which partitions this replica evicts. Must be called periodically.
+    func updateEvictionRole(_ context: NodeContext) {
+        evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
     }
 
     /// Leaves evictions to the other owners until this replica has caught up (rule E2).
@@ -1092,96 +995,6 @@ extension LocalReplica {
 
     func forgetEvictions(of partition: Partition) {
         store.resetEvictionHistory(of: partition)
-    }
-}
-
-/// Detects that this replica may have missed writes, and that it has caught up (rule G2).
-extension LocalReplica {
-    /// The time after which a node that was paused or cut off counts as absent. It then leaves
-    /// evictions to the other owners, which have seen the reads that it has missed.
-    private static let maxSilence = Duration.seconds(1)
-    /// The shortest pause that counts. A node that is not paused wakes every 100 ms.
-    private static let minPauseMilliseconds: Int64 = 150
-
-    /// Records that the partition may lack acknowledged writes.
-    ///
-    /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
-    func markBehind(_ partition: Partition, delay: Duration = .zero, _ context: NodeContext) {
-        // No write is acknowledged without a sole owner, and no comparison could clear its mark.
-        guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
-        partitions.missed.markBehind(partition, before: context.now.instant + delay)
-    }
-
-    /// Records that this replica has everything that `owner` had in these partitions at `instant`.
-    /// A write at QUORUM or ALL is on a majority, so a partition has caught up once RF − W other
-    /// owners (at least one) have matched. Writes at ONE may still be missing.
-    func recordMatch(
-        _ partitions: some Sequence<Partition>, by owner: NodeID, at instant: Instant,
-        _ context: NodeContext
-    ) {
-        guard self.partitions.behindCount > 0, let topology = context.topology,
-            context.gossip.member(owner)?.metadata.recovering == 0
-        else { return }
-        for partition in partitions {
-            let needed = max(1, topology.maxStaleOwners(of: partition))
-            self.partitions.missed.recordMatch(partition, by: owner, at: instant, needed: needed)
-        }
-    }
-
-    /// Advances the node's current time to `next`. A node wakes ten times a second, so a jump that
-    /// is long enough for peers to retry their requests means that the process was paused and may
-    /// have missed writes.
-    package func advance(to next: MonotonicAndWallTime, _ context: NodeContext) {
-        guard next != context.now else { return }
-        let pause = next.instant - context.now.instant
-        context.advance(to: next)
-        store.keyChanges.journal?.now = next.wall
-        guard pause.wholeMilliseconds >= Self.minPauseMilliseconds,
-            pause >= min(Self.maxSilence, context.timeouts.retry)
-        else { return }
-        partitions.lease.update(context)
-        markAllBehind(context)
-        if pause >= Self.maxSilence { recordAbsence(context) }
-    }
-
-    /// Records that every owned partition may lack writes acknowledged before now.
-    func markAllBehind(_ context: NodeContext) {
-        guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return }
-        for partition in topology.partitions(ownedBy: context.id) { markBehind(partition, context) }
-        partitions.missed.compareSoon()
-    }
-
-    /// Marks a partition as behind if a majority of its owners has been unreachable for a second,
-    /// since they can acknowledge writes without this node. Must be called periodically.
-    package func checkIsolation(_ context: NodeContext) {
-        let unreachable = unreachableMajority(context)
-        guard !unreachable.isEmpty, let topology = context.topology else {
-            return partitions.endIsolation()
-        }
-        guard partitions.continueIsolation(now: context.now.instant) >= Self.maxSilence else {
-            return
-        }
-        if unreachable.count * 2 > topology.members.count { recordAbsence(context) }
-        for partition in topology.partitions(ownedBy: context.id) {
-            let count = topology.owners(of: partition).count(where: unreachable.contains)
-            guard count >= topology.repliesNeeded(at: .quorum, for: partition) else { continue }
-            markBehind(partition, context)
-        }
-    }
-
-    /// Returns the members that are disconnected or not alive, or an empty set if they are too few
-    /// to form a write quorum.
-    private func unreachableMajority(_ context: NodeContext) -> Set<NodeID> {
-        guard let topology = context.topology, topology.maxOwnersPerPartition > 2 else { return [] }
-        let majority = GrepvineConsistency.quorum.repliesNeeded(
-            of: max(3, topology.ownersPerPartition))
-        let unreachable = Set(
-            topology.members.map(\.id).filter { member in
-                guard member != context.id else { return false }
-                guard let peer = context.peers[member] else { return true }
-                return !peer.isConnected || peer.liveness != .alive
-            })
-        return unreachable.count >= majority ? unreachable : []
     }
 }
 
@@ -1340,15 +1153,6 @@ extension LocalReplica {
         let value = record.withUnsafeBytes { RecordView(start: $0.baseAddress!).valueStart }
         guard let end = record.lastIndex(of: UInt8(ascii: "\n")), end > value else { return }
         record[end - 1] ^= 1
-    }
-}
-
-extension NodeContext {
-    /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
-    /// through anti-entropy.
-    func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
-        guard !notices.isEmpty else { return }
-        _ = send(.evict, nextID(), notices, to: owner)
     }
 }
 

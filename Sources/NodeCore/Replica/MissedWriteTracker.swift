@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineGossip
 
 /// Tracks the partitions in which this replica may lack acknowledged writes because it was down,
 /// paused or full. Quorum operations tolerate this. Single-replica queries such as grep use another
@@ -60,5 +61,40 @@ struct MissedWriteTracker {
         guard !gaps.isEmpty, nextComparison <= now else { return false }
         nextComparison = now + backoff.next()
         return true
+    }
+}
+
+/// Marks the partitions that may have missed writes, and those that have caught up (rule G2).
+extension LocalReplica {
+    /// Records that the partition may lack acknowledged writes.
+    ///
+    /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
+    func markBehind(_ partition: Partition, delay: Duration = .zero, _ context: NodeContext) {
+        // No write is acknowledged without a sole owner, and no comparison could clear its mark.
+        guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
+        partitions.missed.markBehind(partition, before: context.now.instant + delay)
+    }
+
+    /// Records that this replica has everything that `owner` had in these partitions at `instant`.
+    /// A write at QUORUM or ALL is on a majority, so a partition has caught up once RF − W other
+    /// owners (at least one) have matched. Writes at ONE may still be missing.
+    func recordMatch(
+        _ partitions: some Sequence<Partition>, by owner: NodeID, at instant: Instant,
+        _ context: NodeContext
+    ) {
+        guard self.partitions.behindCount > 0, let topology = context.topology,
+            context.gossip.member(owner)?.metadata.recovering == 0
+        else { return }
+        for partition in partitions {
+            let needed = max(1, topology.maxStaleOwners(of: partition))
+            self.partitions.missed.recordMatch(partition, by: owner, at: instant, needed: needed)
+        }
+    }
+
+    /// Records that every owned partition may lack writes acknowledged before now.
+    func markAllBehind(_ context: NodeContext) {
+        guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return }
+        for partition in topology.partitions(ownedBy: context.id) { markBehind(partition, context) }
+        partitions.missed.compareSoon()
     }
 }

@@ -11,8 +11,6 @@ package struct PartitionStates: ~Copyable {
     /// Records were loaded from disk, and the node has not verified its wall clock yet.
     private(set) var waitsForTime = false
     package var lease = MembershipLease()
-    /// Since when a majority of the other owners has been unreachable.
-    private var isolatedSince: Instant?
     /// The clock when a recovery last ended. An earlier version can be below a recovered record.
     var recoveredAt = HybridTimestamp(rawValue: 0)
 
@@ -88,17 +86,4 @@ extension PartitionStates {
     {
         recovery?.recordReconciled(partition, with: peer, isPeerInSync: peerIsInSync) ?? false
     }
-}
-
-// Catching up (rule G2).
-extension PartitionStates {
-    /// Records that the node still cannot reach a majority of the other owners, and returns how
-    /// long that has lasted.
-    mutating func continueIsolation(now: Instant) -> Duration {
-        let since = isolatedSince ?? now
-        isolatedSince = since
-        return now - since
-    }
-
-    mutating func endIsolation() { isolatedSince = nil }
 }

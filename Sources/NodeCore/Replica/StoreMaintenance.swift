@@ -1,9 +1,14 @@
 package import GrepvineDistCore
-import GrepvineStorage
+package import GrepvineStorage
 
 /// Schedules the store's background work: compression, compaction, active expiry and eviction.
 /// The work runs in slices of a fraction of a millisecond, so that it does not delay clients.
 package struct StoreMaintenance {
+    /// The right to borrow the replica's store, which only this file can claim.
+    struct Permit {
+        fileprivate init() {}
+    }
+
     /// The work remaining in this cycle: bytes to compact, records to check for expiry, and bytes
     /// to examine for eviction.
     private var compactionBudget = 0
@@ -18,8 +23,45 @@ package struct StoreMaintenance {
 
     private static let sliceInterval = Duration.milliseconds(2)
 
-    /// Starts a new cycle. Called every 100 ms, which leaves time for 50 slices.
-    mutating func beginCycle(_ store: inout RecordStore, _ context: NodeContext) {
+    package init() {}
+
+    /// The periodic work. A tick of 100 ms leaves time for 50 slices.
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        beginCycle(context, replica)
+        context.readReports.send(context)
+        EvictionExchange.requestRoom(context, replica)
+        compress(after: nil, context, replica)
+    }
+
+    /// Renews the budgets, and runs the first slice.
+    package mutating func beginCycle(_ context: NodeContext, _ replica: LocalReplica) {
+        replica.updateEvictionRole(context)
+        let usesHugePages = !replica.moves.isUnderLoad
+        replica.withStore(Permit()) { store in
+            store.use(hugePages: usesHugePages)
+            renewBudgets(&store, context)
+            runSlice(&store, context)
+        }
+        replica.searchDemand.tick(at: context.now.instant)
+        guard context.configuration.indexesForGrep else { return }
+        let isSearched = replica.searchDemand.hasEarnedIndexes
+        replica.withStore(Permit()) { $0.tickIndexing(isSearched: isSearched) }
+    }
+
+    package mutating func continueCycle(_ context: NodeContext, _ replica: LocalReplica) {
+        replica.withStore(Permit()) { runSlice(&$0, context) }
+    }
+
+    /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
+    /// and ready before its next tick.
+    package mutating func resumeEviction(_ context: NodeContext, _ replica: LocalReplica) {
+        guard replica.store.evictionMode == .paused, context.evicts,
+            SettingsComparison(context)?.allowsEviction == true
+        else { return }
+        beginCycle(context, replica)
+    }
+
+    private mutating func renewBudgets(_ store: inout RecordStore, _ context: NodeContext) {
         store.releaseIdleSpare()
         store.tickEviction()
         store.tickCompression()
@@ -29,10 +71,9 @@ package struct StoreMaintenance {
         expiryBudget = store.expiryBudget()
         expirySlice = expiryBudget / 40
         evictionBudget = 4 << 20
-        runSlice(&store, context)
     }
 
-    mutating func runSlice(_ store: inout RecordStore, _ context: NodeContext) {
+    private mutating func runSlice(_ store: inout RecordStore, _ context: NodeContext) {
         let past = context.safeExpiryCutoff()
         if compactionBudget > 0 {
             let done = store.compact(budget: 32 << 10, now: past)
@@ -54,13 +95,29 @@ package struct StoreMaintenance {
     }
 
     /// Applies the worker's result, if there is one, and gives an idle worker its next job.
-    mutating func compress(
-        after result: CompressionJob.Result?, _ store: inout RecordStore, _ context: NodeContext
+    package mutating func compress(
+        after result: CompressionJob.Result?, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if let result { store.apply(result) } else if isCompressing { return }
-        let job = store.nextCompressionJob()
-        isCompressing = job != nil
-        if let job { context.perform(.compress(job)) }
+        guard result != nil || !isCompressing else { return }
+        replica.withStore(Permit()) { store in
+            if let result { store.apply(result) }
+            let job = store.nextCompressionJob()
+            isCompressing = job != nil
+            if let job { context.perform(.compress(job)) }
+        }
+    }
+
+    /// The fraction of the memory limit that the store yields in one step. It is less than the
+    /// distance between the soft and the hard threshold of eviction.
+    private static let yieldStepDivisor = 256
+
+    /// Moves `RecordStore.yieldedBytes` towards a target, in steps that eviction can follow. The store
+    /// keeps at least half of its limit.
+    package static func yield(_ bytes: Int, of limit: Int, _ replica: LocalReplica) {
+        replica.withStore(Permit()) { store in
+            store.yieldedBytes = min(
+                bytes, limit / 2, store.yieldedBytes + limit / yieldStepDivisor)
+        }
     }
 
     /// Updates whether this node may evict, which depends on the other members' settings.

@@ -92,7 +92,7 @@ struct GrepSnapshotTests {
             guard step.isMultiple(of: 5) else { return }
             owner.withReplica { replica, context in
                 _ = replica.beginFullCompaction()
-                for _ in 0..<100 { replica.continueMaintenance(context) }
+                for _ in 0..<100 { owner.maintenance.continueCycle(context, replica) }
                 _ = replica.endFullCompaction()
             }
         }

@@ -172,7 +172,7 @@ struct EvictionRoleTests {
             }
         }
         #expect(merged.isFull && deferring(in: cluster) == [isIncoming, !isIncoming, false])
-        test.node.withReplica { $0.beginMaintenance($1) }
+        test.node.maintenance.beginCycle(test.node.context, test.node.replica)
         #expect(deferring(in: cluster) == [false, !isIncoming, false])
     }
 

@@ -33,7 +33,7 @@ struct EvictionTests {
         var bytes: [UInt8] = []
         key.bytes.withUnsafeBytes { PeerEvictionNotice.append($0, version, to: &bytes) }
         return bytes.withUnsafeBytes { bytes in
-            test.node.withReplica { $0.handleEvict(bytes, from: peer, $1) }
+            test.node.withReplica { EvictionExchange.handleNotices(bytes, from: peer, $1, $0) }
         }
     }
 

@@ -693,11 +693,9 @@ extension NodeContext {
 extension NodeContext {
     /// Copies the values of a topology that was just adopted to the configuration, and logs the
     /// flags that they override.
-    package func applySettings(of new: Topology, after old: Topology?, _ replica: LocalReplica) {
+    package func applySettings(of new: Topology, after old: Topology?) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
-        let before = limits
         apply(new.settings)
-        if limits.eviction != before.eviction { replica.beginMaintenance(self) }
         if old != nil {
             let version = Int(clamping: new.settings.version)
             log(.info, "settings-applied", ["version": .count(version)])

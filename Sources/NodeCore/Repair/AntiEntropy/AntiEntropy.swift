@@ -1037,7 +1037,7 @@ extension AntiEntropy {
             return endFetch(id, context, replica)
         }
         context.metrics.antiEntropy.applied += UInt64(merged.accepted)
-        context.sendEvictionNotices(merged.evictionNotices, to: id.peer)
+        EvictionExchange.send(merged.evictionNotices, to: id.peer, context)
         fetches[id]?.result.combine(merged.result)
         // The store is full, so the remaining records would be rejected too. After an absence,
         // however, they include the tombstones of evictions, which make room.

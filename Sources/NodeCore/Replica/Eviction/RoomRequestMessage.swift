@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineStorage
 
 /// Asks the other owners to evict for a node that is short of memory and defers to them (rule E2).
 package struct RoomRequestMessage: DecodablePeerMessage, WireStruct, Equatable {
@@ -16,21 +15,5 @@ package struct RoomRequestMessage: DecodablePeerMessage, WireStruct, Equatable {
     func bytesToEvict(usedBytes: Int, partitions: Int) -> Int {
         let fitting = min(bytesPerPartition, Int.max / Partition.count) * partitions
         return max(0, min(missingBytes, usedBytes - fitting))
-    }
-}
-
-extension LocalReplica {
-    /// Asks for room if this node would evict, were it not deferring. Must be called periodically.
-    package func requestRoom(_ context: NodeContext) {
-        guard evictionRole.isDeferring, store.evictionMode == .evicting, store.missingBytes > 0,
-            let topology = context.topology,
-            case let count = topology.partitions(ownedBy: context.id).count, count > 0
-        else { return }
-        let request = RoomRequestMessage(
-            missingBytes: store.missingBytes,
-            bytesPerPartition: (store.usedBytes - store.missingBytes) / count)
-        for member in topology.members where context.knowsReads(member.id) {
-            _ = context.send(request, 0, to: member.id)
-        }
     }
 }
