@@ -680,7 +680,7 @@ extension LocalReplica {
         for owner in context.topology?.owners(of: Partition(of: key)) ?? []
         where owner != context.id {
             let id = context.nextID()
-            guard let peer = context.connectedPeer(owner) else { continue }
+            guard let peer = context.peers.connectedPeer(owner) else { continue }
             _ = context.add(item, PromiseReleaseMessage.kind, id, toPeerAt: peer)
         }
         release(message, context)

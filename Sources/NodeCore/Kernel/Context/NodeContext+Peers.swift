@@ -67,7 +67,7 @@ extension NodeContext {
         _ kind: PeerMessageKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
         deadline: Instant? = nil
     ) -> Bool {
-        guard let index = connectedPeer(peer) else { return false }
+        guard let index = peers.connectedPeer(peer) else { return false }
         // The peer would close the link, and so fail everyone's requests.
         guard body.count <= FrameHeader.maxBodySize else {
             let reason = "a message of kind \(kind) has \(body.count) bytes, and was not sent"
@@ -78,12 +78,6 @@ extension NodeContext {
         var header = header(of: kind, request: request)
         header.deadline = UInt32(clamping: remaining)
         return peers.all[index].outbox.append(header, body)
-    }
-
-    /// The peer's index in the peer table, if frames may be added to its outbox.
-    func connectedPeer(_ node: NodeID) -> Int? {
-        guard let index = peers.position(of: node) else { return nil }
-        return peers.all[index].isConnected || peers.all[index].isDialingBack ? index : nil
     }
 
     /// The peer's index in the peer table, if forwarded commands and their replies may be sent to
@@ -103,28 +97,16 @@ extension NodeContext {
         peers[peer].map { now.instant - $0.lastFrameAt } ?? .zero
     }
 
-    /// The time in which this node reaches a majority, clamped to between 1 and 100 ms. Under load,
-    /// the replies of even the nearest peer can take longer than the periodic measurements.
-    package var quorumRoundTrip: Duration {
-        let nearest = peers.all.lazy.compactMap { $0.isReachable ? $0.health.latency : nil }.min()
-        let roundTrip = max(nearest ?? .zero, peers.distance.roundTrip ?? .zero)
-        return min(max(.milliseconds(1), roundTrip), .milliseconds(100))
-    }
+    package var quorumRoundTrip: Duration { peers.quorumRoundTrip }
 
-    /// Records the latency of a reply. Only requests that were not retransmitted give a valid
-    /// sample.
     func recordReply(from owner: NodeID, after time: Duration) {
-        guard let index = peers.position(of: owner) else { return }
-        peers.all[index].health.recordReply(after: time)
-        peers.all[index].roundTrips.record(time)
+        peers.recordReply(from: owner, after: time)
     }
 
     /// Records that a request to the owner timed out. Repeated timeouts open its circuit breaker
     /// and alert the failure detector.
     package func recordTimeout(of owner: NodeID) {
-        guard let index = peers.position(of: owner), peers.all[index].isConnected,
-            peers.all[index].health.recordTimeout(at: now.instant)
-        else { return }
+        guard peers.recordTimeout(of: owner, now: now.instant) else { return }
         warn(of: PeerWarningKey(peer: owner, name: "peer-slow"))
         emit(.peerUnresponsive(owner))
     }
@@ -135,27 +117,11 @@ extension NodeContext {
         peers[node]?.health.isAvoided(at: now.instant) ?? false
     }
 
-    /// The sort key of a reachable peer for reads, lowest first. A peer in another zone ranks like
-    /// one that is 16 times slower. A suspected peer ranks after all others.
     @inline(__always)
-    func readRank(ofPeer peer: Int) -> Int {
-        let isRemote = peers.all[peer].isInOtherZone
-        return peers.all[peer].health.rank(at: now.instant) + (isRemote ? 4 : 0)
-            + (peers.all[peer].liveness == .suspect ? 128 : 0)
-    }
+    func readRank(ofPeer peer: Int) -> Int { peers.readRank(at: peer, now: now.instant) }
 
-    /// Sorts owners in the order to contact them: this node, then reachable peers by health,
-    /// zone and latency, then unreachable peers.
     func sortedByPreference(_ owners: [NodeID]) -> [NodeID] {
-        func rank(_ owner: NodeID) -> Int {
-            guard owner != id else { return -1 }
-            guard let peer = peers.position(of: owner), peers.all[peer].isReachable else {
-                return 1000
-            }
-            return readRank(ofPeer: peer)
-        }
-        return owners.enumerated().map { (rank($1), $0, $1) }.sorted { ($0.0, $0.1) < ($1.0, $1.1) }
-            .map(\.2)
+        peers.sortedByPreference(owners, own: id, now: now.instant)
     }
 
     /// Builds a frame header with the current topology epoch.

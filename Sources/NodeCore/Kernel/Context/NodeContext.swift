@@ -87,7 +87,8 @@ package final class NodeContext {
     private var warnings = LogLimiter<String>()
     var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))
     package let spans = SpanRecorder()
-    package let sampler = TraceSampler()
+    /// The sampler of `spans`, which every request counts down.
+    package let sampler: TraceSampler
     /// The span to which new frames and log lines belong; nil between events. See `enter`.
     package private(set) var currentSpan: OpenSpan?
 
@@ -114,6 +115,7 @@ package final class NodeContext {
         clock = VersionClock(origin: Self.origin(state.id, state.bootEpoch))
         time = ClusterTime(at: now)
         timers = Timers(now: now.instant)
+        sampler = spans.sampler
         lastID = firstID
         hotKeys = HotKeySketch(seed: ~firstID, now: now.instant)
         replies = ClientReplies(

@@ -58,6 +58,22 @@ package final class OpenSpan {
         return root.descendants <= Self.maxDescendants
     }
 
+    /// Keeps a server span open after its frame has been handled, and returns it. Returns nil if an
+    /// earlier item of the frame has taken the span.
+    func keep() -> OpenSpan? {
+        guard !isKept else { return nil }
+        isKept = true
+        return self
+    }
+
+    /// Returns the log line about a request that has ended.
+    func logEvent(_ name: String) -> LogEvent {
+        var event = LogEvent(.info, name, ["operation": .text(record.name)])
+        event.add("code", record.errorType.map(LogValue.text))
+        event.add("elapsed", .duration(record.end - record.start))
+        return event.traced(by: self)
+    }
+
     /// Starts a span of kind `internal`. Returns nil if a limit has been reached.
     package func child(_ name: String) -> OpenSpan? { recorder.begin(name, .internal, under: self) }
 

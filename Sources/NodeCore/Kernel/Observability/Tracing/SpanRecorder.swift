@@ -15,6 +15,7 @@ package final class SpanRecorder {
     /// The duration from which a traced request is logged as slow.
     static let slowRequest = Duration.milliseconds(500)
 
+    let sampler = TraceSampler()
     package private(set) var isEnabled = false
     /// The time of a recent event, for deadlines.
     package var now = Instant.start
@@ -29,8 +30,8 @@ package final class SpanRecorder {
     private var served: [ServedID: OpenSpan] = [:]
     private var finished: [SpanRecord] = []
     /// The latest failed and the latest slow request, until they are logged.
-    var failedRequest: OpenSpan?
-    var slowRequest: OpenSpan?
+    private var failedRequest: OpenSpan?
+    private var slowRequest: OpenSpan?
 
     private struct ServedID: Hashable {
         let call: CallID
@@ -41,10 +42,15 @@ package final class SpanRecorder {
     package var finishedCount: Int { finished.count }
     package var hasCalls: Bool { !calls.isEmpty }
 
-    func enable(seed: UInt64, clock: (@Sendable () -> Instant)?) {
+    func enable(
+        _ settings: NodeTracingSettings, seed: UInt64, clock: (@Sendable () -> Instant)?,
+        now: Instant
+    ) {
+        var seeds = SeededGenerator(seed: seed)
         isEnabled = true
-        random = SeededGenerator(seed: seed)
+        random = SeededGenerator(seed: seeds.next())
         self.clock = clock
+        sampler.start(settings, seed: seeds.next(), now: now)
     }
 
     /// Starts the first span that this node records for a request, frame or background task.
@@ -124,6 +130,72 @@ package final class SpanRecorder {
     package func takeFinished() -> [SpanRecord] { exchange(&finished, with: []) }
 }
 
+/// The spans of clients' requests, of background work and of frames from peers.
+extension SpanRecorder {
+    /// Starts the server span of a client's request. Returns nil if a limit has been reached.
+    ///
+    /// - Parameters:
+    ///   - name: A name from a fixed set, never a client's text.
+    ///   - remote: The client's sampled context; nil if the `sampler` has selected the request.
+    ///   - session: The connection. The span ends at the latest when that is closed.
+    func beginRequest(
+        _ name: String, remote: TraceContext?, session: UInt64, numbers: Range<UInt64>, now: Instant
+    ) -> OpenSpan? {
+        guard admit(remote == nil ? .sampled : .client, now: now),
+            let span = begin(name, .server, remote: remote)
+        else { return nil }
+        span.requestNumbers = numbers
+        register(span, as: .request(session: session))
+        return span
+    }
+
+    /// Starts the span of a replica request from a client that coordinates its own quorums.
+    func beginReplicaRequest(_ header: FrameHeader, session: UInt64, now: Instant) -> OpenSpan? {
+        guard case .request(_, let method)? = PeerMessageKind(rawValue: header.kind)?.traceRole
+        else { return nil }
+        let span = beginRequest(
+            method, remote: header.trace.ifValid, session: session, numbers: 0..<0, now: now)
+        span?.setMethod(method)
+        return span
+    }
+
+    func beginTrace(_ name: String, _ source: TraceSampler.Source, now: Instant) -> OpenSpan? {
+        admit(source, now: now) ? begin(name, .internal, remote: nil) : nil
+    }
+
+    private func admit(_ source: TraceSampler.Source, now: Instant) -> Bool {
+        guard isEnabled else { return false }
+        self.now = now
+        return sampler.admit(source, hasRoom: openCount < Self.maxOpenSpans, now: now)
+    }
+
+    /// Starts the server span of a frame from a peer, if that is a traced request or notice.
+    func beginServing(_ kind: PeerMessageKind, _ header: FrameHeader) -> OpenSpan? {
+        guard let remote = header.trace.ifValid else { return nil }
+        switch kind.traceRole {
+        case .none, .reply: return nil
+        case .request(_, let method), .notice(let method):
+            let span = begin(method, .server, remote: remote)
+            span?.setMethod(method)
+            return span
+        }
+    }
+
+    /// Ends the client span that a frame answers, and returns its parent.
+    package func caller(
+        ofReply kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope
+    ) -> OpenSpan? {
+        guard case .reply(let family) = kind.traceRole else { return nil }
+        // A batch without a context answers the requests of others.
+        if kind.isBatchReply, envelope.header.trace.span == 0 || body.count < 8 { return nil }
+        let id = CallID(family, kind.isBatchReply ? body.word(at: 0) : envelope.request)
+        guard let call = call(id, to: envelope.sender) else { return nil }
+        // A search has many replies, and the `GrepCoordinator` knows the last one.
+        if family != .grep { call.end() }
+        return call.parent
+    }
+}
+
 /// Lookups. Each is one test while its table is empty.
 extension SpanRecorder {
     @inline(__always)
@@ -159,7 +231,15 @@ extension SpanRecorder {
         end(.disconnected) { if case .call(_, peer) = $0.role { true } else { false } }
     }
 
-    func endOverdue() { end(.timedOut) { $0.deadline <= now } }
+    /// Ends the spans that are overdue, and returns the requests to log with their event names.
+    func tick(now: Instant) -> [(name: String, span: OpenSpan)] {
+        self.now = now
+        end(.timedOut) { $0.deadline <= now }
+        var notable: [(name: String, span: OpenSpan)] = []
+        if let span = failedRequest.take() { notable.append(("request-failed", span)) }
+        if let span = slowRequest.take() { notable.append(("request-slow", span)) }
+        return notable
+    }
 
     /// Ends all spans, because the node stops.
     package func endAll() { end(.cancelled) { _ in true } }
