@@ -51,7 +51,7 @@ extension PrometheusRenderer {
             .unstable("searches"),
             "Local searches (this node's part of a grep query) running or queued; limited by "
                 + "--grep-max-concurrent.",
-            node.greps.localSearches.count)
+            node.searches.count)
         report.counter(
             .unstable("searches_shared_total"),
             "Local searches (this node's part of a grep query) that reused the scan of an "

@@ -98,11 +98,12 @@ struct IncomingMessage {
         case .grepOpen:
             let now = node.now.instant
             let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
-            node.greps.handleGrepOpen(
-                try decode(), request, from: sender, epoch: epoch, budget: budget, context, replica)
+            node.searches.handleGrepOpen(
+                try decode(), request, from: sender, epoch: epoch, budget: budget, node.greps,
+                context, replica)
         case .grepNext:
-            node.greps.handleGrepNext(try decode(), request, from: sender, context, replica)
-        case .grepCancel: node.greps.handleGrepCancel(request, from: sender, context)
+            node.searches.handleGrepNext(try decode(), request, from: sender, context, replica)
+        case .grepCancel: node.searches.handleGrepCancel(request, from: sender, context)
         case .grepBatch:
             node.greps.handleGrepBatch(
                 try decode(), of: SearchID(request), from: sender, epoch: epoch, context, replica)
@@ -148,9 +149,11 @@ struct IncomingMessage {
         case .horizonStable:
             let message = try decode(HorizonStableMessage.self)
             replica.completePurgeRound(message.partition, upTo: message.limit, context)
-        case .evict: try require(replica.handleEvict(body, from: sender, context))
+        case .evict:
+            try require(EvictionExchange.handleNotices(body, from: sender, context, replica))
         case .readReport: try require(node.peerBatches.handleReadReport(body, replica))
-        case .roomRequest: replica.makeRoom(try decode(), for: sender, context)
+        case .roomRequest:
+            EvictionExchange.handleRoomRequest(try decode(), from: sender, context, replica)
         case .behind: node.antiEntropy.handleBehind(try decode(), context, replica)
         case .memberReport: try deliverMemberReport(to: node)
         case .clock: deliverClockRequest(to: node)
@@ -351,7 +354,7 @@ struct IncomingMessage {
             node.recovery.startForOldCopy(seenBy: sender, node.context, node.replica)
         }
         if node.context.topology == nil { node.seekTopology() }
-        node.replica.resumeEviction(node.context)
+        node.maintenance.resumeEviction(node.context, node.replica)
     }
 
     private func deliverJournalProbe(to node: Node) throws(Malformed) {

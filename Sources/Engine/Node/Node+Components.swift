@@ -62,6 +62,7 @@ extension Node {
         leave(visit(&flushes))
         leave(visit(&barrier))
         leave(visit(&greps))
+        leave(visit(&searches))
         leave(visit(&keyspaceQueries))
         leave(visit(&statusQueries))
         leave(visit(&feeds))
@@ -107,6 +108,7 @@ extension TransactionCoordinator: NodeComponent {}
 extension FlushCoordinator: NodeComponent {}
 extension ReadBarrier: NodeComponent {}
 extension GrepCoordinator: NodeComponent {}
+extension LocalSearches: NodeComponent {}
 extension KeyspaceQueryCoordinator: NodeComponent {}
 extension StatusQueries: NodeComponent {}
 extension FeedCoordinator: NodeComponent {}
@@ -158,9 +160,9 @@ extension Rebalancer: NodeComponent {
 extension HintedHandoff: NodeComponent {
     static func tick(in node: Node) {
         for (index, peer) in node.context.peers.all.map(\.id).enumerated() {
-            node.context.updateLag(
-                ofPeer: index, oldestHint: node.handoff.targets[peer]?.oldest,
-                awaitsRepair: node.antiEntropy.awaitsRepair(of: peer))
+            node.peers.updateLag(
+                at: index, oldestHint: node.handoff.targets[peer]?.oldest,
+                awaitsRepair: node.antiEntropy.awaitsRepair(of: peer), now: node.now.instant)
         }
     }
 }

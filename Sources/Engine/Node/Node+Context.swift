@@ -42,7 +42,7 @@ extension Node {
     /// runtime calls this once per event-loop iteration and passes the result with every event.
     package func advanceClock(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
         let now = context.correct(raw)
-        replica.advance(to: now, context)
+        AbsenceDetector.advance(to: now, context, replica)
         return context.now
     }
 }

@@ -349,14 +349,14 @@ extension Node {
             let excess = MemoryAllowance.connectionExcess(
                 plain: plain, encrypted: encryptedConnections,
                 smallBuffers: context.budget.smallBufferBytes, of: total - limit)
-            replica.yield(excess, of: limit)
+            StoreMaintenance.yield(excess, of: limit, replica)
         }
         // Clients take their memory faster than the others can shed theirs, and hold a request or
         // a reply twice while it is processed.
         let clients = 2 * max(context.budget.limit, context.budget.bytes)
         let sizes =
             peers.all.map(\.outbox.count) + [
-                writes.bytes, handoff.bytes, tracker.bytes, greps.retainedBytes,
+                writes.bytes, handoff.bytes, tracker.bytes, searches.retainedBytes,
                 trackingTable.bytes, journalService.journal?.entries.bytes ?? 0,
             ]
         let rest = total - store.statistics.allocatedBytes - clients - peerBuffers

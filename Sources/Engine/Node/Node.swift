@@ -58,8 +58,10 @@ package final class Node {
     package var keyspaceQueries = KeyspaceQueryCoordinator()
     /// Asks members for their status.
     var statusQueries = StatusQueries()
-    /// Coordinates greps for clients and searches this node's data (rules G1–G4).
+    /// Coordinates greps for clients (rules G1–G4).
     package var greps = GrepCoordinator()
+    /// Searches this node's data for the greps of any coordinator.
+    package var searches = LocalSearches()
     /// Keeps the journal of changed keys, and serves it to the coordinators of change feeds.
     package internal(set) var journalService = JournalService()
     /// Coordinates the change feeds and followed greps of clients (rules F1–F5).
@@ -93,6 +95,10 @@ package final class Node {
     var splitBrain = SplitBrainResolver()
     /// Applies encryption and replay checks to incoming gossip (rule S6).
     package internal(set) var gossipFilter: GossipFilter
+    /// Expires, compacts, compresses and evicts in the background.
+    var maintenance = StoreMaintenance()
+    /// Detects that this node was paused or cut off (rule G2).
+    var absences = AbsenceDetector()
     /// Tracks whether the memory limit is causing writes to be rejected.
     var memoryMonitor = OutOfMemoryMonitor()
     var readWindow = ReadWindow()
@@ -173,7 +179,7 @@ package final class Node {
 
     /// Handles one event, leaving the resulting output in `effects` and the outboxes.
     package func handle(_ event: NodeEvent, at now: MonotonicAndWallTime) {
-        replica.advance(to: now, context)
+        AbsenceDetector.advance(to: now, context, replica)
         switch event {
         case .request(let request, let id, let deadline):
             handleRequest(request, id, deadline: deadline)
@@ -194,12 +200,12 @@ package final class Node {
         case .keyring(let event): keyring.handleKeyring(event, context)
         case .linkUp(let peer): if context.linkUp(peer) { callComponents(.linkUp(peer)) }
         case .linkDown(let peer): linkDown(peer)
-        case .searched(let report): greps.handleSearched(report, context, replica)
+        case .searched(let report): searches.handleSearched(report, context, replica)
         case .matched(let reports): journalService.record(reports, context, replica)
         case .indexed(let report): indexer.handleIndexed(report, context, replica)
         case .executed(let execution, let id):
             transactions.finishLongRun(execution, of: id, context, replica)
-        case .compressed(let result): replica.continueCompression(after: result, context)
+        case .compressed(let result): maintenance.compress(after: result, context, replica)
         case .credentials(let result):
             if let change = access.handle(result, context) { propose(change) }
         case .sessionClosed(let session): sessionClosed(session)
@@ -217,7 +223,7 @@ package final class Node {
             startReady()
             publishChanges()
         }
-        replica.sendEvictionNotices(context)
+        EvictionExchange.sendNotices(context, replica)
         costlyInvariant(!context.hasEvents, "an event outlives the call that has caused it")
     }
 
@@ -229,7 +235,9 @@ package final class Node {
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
-        if replica.store.mayHaveCompressionJob { replica.continueCompression(after: nil, context) }
+        if replica.store.mayHaveCompressionJob {
+            maintenance.compress(after: nil, context, replica)
+        }
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier
@@ -301,7 +309,7 @@ package final class Node {
         case .grepMemoryGranted(let stream): greps.requestBatches(stream, context)
         case .barrierRequested(let request): barrier.begin(request, context, replica)
         case .barrierPassed(.search(let id), let missing):
-            greps.resumeSearch(id, without: missing, context, replica)
+            searches.resumeSearch(id, without: missing, greps, context, replica)
         case .barrierPassed(.keyspace(let id), let missing):
             keyspaceQueries.resumeAnswer(id, without: missing, context, replica)
         case .pageListed where context.slice.isOver: context.postpone(event)
@@ -431,7 +439,7 @@ extension Node {
         // Compare in pairs, because `min` with more than three arguments allocates.
         var earliest = EarliestWake(time: min(context.gossip.nextWake, context.timers.next))
         visitComponents(with: &earliest)
-        return min(earliest.time, min(nextMaintenance, replica.maintenance.nextSliceAt))
+        return min(earliest.time, min(nextMaintenance, maintenance.nextSliceAt))
     }
 
     private func wake() {
@@ -447,7 +455,7 @@ extension Node {
         visitComponents(with: &wake)
         // Timers come after the fast paths, whose fallbacks add timers that are already due.
         for timer in context.timers.takeDue(at: now) { call(in: nil) { dispatch(timer) } }
-        if replica.maintenance.nextSliceAt <= now { replica.continueMaintenance(context) }
+        if maintenance.nextSliceAt <= now { maintenance.continueCycle(context, replica) }
         if nextMaintenance <= now { tick() }
         if isBatching, hasFeedWork { stepFeeds() }
     }
@@ -457,7 +465,9 @@ extension Node {
     private func tick() {
         nextMaintenance = context.now.instant + .milliseconds(100)
         context.tick(lastServed: antiEntropy.lastServed)
+        maintenance.tick(context, replica)
         replica.tick(context)
+        absences.checkIsolation(context, replica)
         distributeChanges()
         dispatchEvents()
         callComponents(.tick)
@@ -477,7 +487,7 @@ extension Node {
         case .fetch(let name): antiEntropy.resumeFetch(name, context, replica)
         case .grepStream(let id): greps.handleStreamTimer(id, context, replica)
         case .deferredSearch(let search): greps.resumeDeferredSearch(search, context, replica)
-        case .localSearch(let id): greps.handleSearchTimer(id, context)
+        case .localSearch(let id): searches.handleSearchTimer(id, context)
         case .keyspaceStep(let id): keyspaceQueries.handleTimeout(id, context, replica)
         case .statusQuery(let id): statusQueries.handleTimeout(id, context)
         case .keyring(let id): keyring.handleTimeout(id, context)
@@ -526,7 +536,7 @@ extension Node {
     ) -> Bool {
         context.spans.now = context.now.instant
         let server = context.beginServerSpan(kind, envelope)
-        guard let span = server ?? context.caller(ofReply: kind, body, envelope) else {
+        guard let span = server ?? context.spans.caller(ofReply: kind, body, envelope) else {
             return IncomingMessage(kind, body, envelope).deliver(to: self)
         }
         var isValid = false
@@ -665,7 +675,9 @@ extension Node {
         let emptied = replica.applyResets(of: new, after: old, context)
         for partition in emptied { journalService.raiseFloor(of: partition, context) }
         if !emptied.isEmpty { tracker.invalidateAll() }
-        context.applySettings(of: new, after: old, replica)
+        let eviction = context.limits.eviction
+        context.applySettings(of: new, after: old)
+        if context.limits.eviction != eviction { maintenance.beginCycle(context, replica) }
         replica.partitions.lease.adopt(new, after: old, context)
         // Work continues only when all components know the new owners.
         callComponents(.adopt(new, after: old))

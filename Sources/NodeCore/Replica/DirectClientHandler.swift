@@ -41,7 +41,7 @@ package struct DirectClientHandler {
         countsReads = context.countsReads(of: holder.session)
         defer {
             outbox.drain { output.append($0) }
-            replica.sendEvictionNotices(context)
+            EvictionExchange.sendNotices(context, replica)
         }
         let kind = FrameKind(rawValue: header.kind)
         switch kind {

@@ -102,7 +102,7 @@ extension GrepvineServer {
         guard let arrival = peerArrivals[peer], now.instant < arrival.deadline,
             sessions[arrival.session] != nil
         else { return }
-        node.context.bufferReplies(to: peer)
+        node.peers.bufferReplies(to: peer)
     }
 
     /// Opens and closes outbound connections to match the node's list of peers.

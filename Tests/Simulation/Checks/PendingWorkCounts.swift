@@ -62,7 +62,7 @@ extension Node {
             dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
             grepStreams: greps.streams.count, changeStreams: feeds.count,
             journalSubscriptions: journalService.subscriptions.count,
-            searches: greps.localSearches.count, keyspaceQueries: keyspaceQueries.pendingCount,
+            searches: searches.count, keyspaceQueries: keyspaceQueries.pendingCount,
             barriers: barrier.pendingCount)
     }
 }
