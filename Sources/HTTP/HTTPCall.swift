@@ -54,8 +54,6 @@ struct HTTPCall {
         started = node.now.instant
     }
 
-    var context: NodeContext { node.context }
-
     func parameter(_ name: String) -> [UInt8]? {
         parameters.first { $0.name.elementsEqual(name.utf8) }?.value
     }
@@ -103,7 +101,7 @@ struct HTTPCall {
     mutating func authorize(_ operation: Operation) throws(HTTPProblem) {
         defer { isCounted = true }
         guard let denial = node.authorize(&caller, operation, isRepeated: isCounted) else { return }
-        throw HTTPProblem(node.access.failure(for: denial, of: caller, context))
+        throw HTTPProblem(node.failure(for: denial, of: caller))
     }
 
     /// Passes a request to the node, without authorising it. The handler gets the response with the
@@ -111,8 +109,8 @@ struct HTTPCall {
     @discardableResult
     mutating func submit(_ request: Request, deadline: Duration? = nil) -> UInt64 {
         let id = nextRequestID()
-        let outer = context.enter(span)
-        defer { context.enter(outer) }
+        let outer = node.enter(span)
+        defer { node.enter(outer) }
         node.handle(.request(request, id, deadline: deadline), at: node.now)
         return id.number
     }
@@ -126,16 +124,11 @@ struct HTTPCall {
     /// Has a worker thread compute the handler's next response from a value of `bytes` bytes.
     mutating func runOnWorker(holding bytes: Int, _ work: @escaping @Sendable () -> Response) {
         let task = WorkerTask(work)
-        let effect = NodeEffect.decode(
-            { [weak task] in
-                task?.run() ?? .failure(.notApplied(.cancelled, "the call has ended"))
-            },
-            nextRequestID())
         workerTask = task
         isDecoding = true
-        context.budget.hold(bytes, for: decoding)
-        let size = bytes + DecodedValue.maxBytes
-        if context.reserve(size, for: decoding, then: .effect(effect)) { context.perform(effect) }
+        node.decode(bytes, into: DecodedValue.maxBytes, nextRequestID()) { [weak task] in
+            task?.run() ?? .failure(.notApplied(.cancelled, "the call has ended"))
+        }
     }
 
     /// Reserves memory for all pages if the response is the root of a chunked collection. Returns
@@ -143,8 +136,7 @@ struct HTTPCall {
     mutating func reservePages(after response: Response) -> Bool {
         guard case .entry(let root?) = response, root.contentType.isChunked else { return true }
         isDecoding = true
-        let effect = NodeEffect.reply(response, nextRequestID())
-        return context.reserve(DecodedValue.maxBytes, for: decoding, then: .effect(effect))
+        return node.reserveDecoding(DecodedValue.maxBytes, orRepeat: response, nextRequestID())
     }
 
     private var decoding: MemoryHolder { MemoryHolder(.decoding, session: caller.session) }
@@ -160,13 +152,13 @@ struct HTTPCall {
 
     /// Sets the memory that holds the body. The server reads more only while the budget has room.
     mutating func holdBody(_ bytes: Int) {
-        context.metrics.http.bufferedBytes += bytes - bodyBytes
+        node.metrics.http.bufferedBytes += bytes - bodyBytes
         bodyBytes = bytes
     }
 
     mutating func releaseMemory() {
         holdBody(0)
-        if isDecoding { context.budget.release(decoding) }
+        if isDecoding { node.releaseMemory(of: decoding) }
         workerTask = nil
     }
 }
@@ -274,15 +266,15 @@ extension HTTPCall {
     /// Starts the span if the request is sampled. The caller must have been authenticated, so that
     /// unauthenticated clients cannot use up the rate limit.
     mutating func beginSpan(for route: HTTPRoute, isEncrypted: Bool) {
-        guard context.spans.isEnabled,
+        guard node.isTracing,
             !HTTPRoute.monitoring.contains(where: { $0.name == route.name })
         else { return }
         // Several headers are as invalid as the list that a proxy could make of them.
         let headers = request.headers.filter { $0.name == "traceparent" }
         let parent = headers.count == 1 ? TraceParent(headers[0].value) : nil
-        guard parent?.isSampled ?? context.isSampleDue() else { return }
+        guard parent?.isSampled ?? node.isSampleDue() else { return }
         let method = request.isHead ? "HEAD" : route.method
-        span = context.beginRequestSpan(
+        span = node.beginRequestSpan(
             "\(method) \(route.path)", remote: parent?.context, session: caller.session,
             numbers: lastNumber + 1..<UInt64.max)
         span?.set("http.request.method", method)

@@ -100,7 +100,7 @@ final class HTTPExchange {
         var budget = Self.bytesPerTurn
         while !isFinished, !hasEndedBody, handler?.wantsBody == true, !output.isBacklogged {
             guard budget > 0 else { return call.yield() }
-            let mustYield = input.count > TimeSlice.quickSize && node.context.slice.isOver
+            let mustYield = input.count > TimeSlice.quickSize && node.isSliceOver
             isThrottled = route?.waitsForCapacity == true && (mustYield || !node.canAcceptRequests)
             if isThrottled { return }
             if owesContinue, call.status == nil { output.appendHTTPContinue() }

@@ -204,7 +204,7 @@ package final class HTTPSession {
         output.append(body)
         var record = HTTPRequestRecord(id: id, status: problem.status, address: origin.address)
         record.code = problem.code
-        node.context.record(record)
+        node.record(record)
         answered.addError(problem.code)
         isClosing = true
     }
@@ -223,7 +223,7 @@ package final class HTTPSession {
         record.span = call.span
         call.endSpan(problem: exchange.problem)
         record.isRoutine = HTTPRoute.monitoring.contains { $0.name == record.route }
-        node.context.record(record)
+        node.record(record)
         if !record.isRoutine { exchange.add(to: &answered) }
         if call.caller.isAuthenticated { caller = call.caller }
         lastNumber = call.lastNumber
@@ -259,7 +259,7 @@ extension HTTPSession {
             }
         }
         guard caller.isAuthenticated else {
-            throw HTTPProblem(node.access.failure(for: .unauthenticated, of: caller, node.context))
+            throw HTTPProblem(node.failure(for: .unauthenticated, of: caller))
         }
         call.caller = caller
         isAuthenticated = true
@@ -278,7 +278,7 @@ extension HTTPSession {
         var isValid = true
         if let exchange, exchange.call.caller.isAuthenticated {
             let permissions = exchange.call.caller.permissions
-            let isKnown = node.access.revalidate(&exchange.call.caller, node.context)
+            let isKnown = node.revalidate(&exchange.call.caller)
             isValid = isKnown && exchange.call.caller.permissions.selectors == permissions.selectors
             if !isValid {
                 let failure =
@@ -290,7 +290,7 @@ extension HTTPSession {
                 interruptFeed(failure, node, &output)
             }
         } else if var caller {
-            isValid = node.access.revalidate(&caller, node.context)
+            isValid = node.revalidate(&caller)
             self.caller = caller
         }
         if !isValid { close(node: node) }

@@ -480,18 +480,18 @@ extension GrepvineServer {
         now = node.advanceClock(SystemClock.now())
         iteration += 1
         turns.begin(at: now.instant, coarseTime: SystemClock.coarseTime())
-        let requests = node.context.metrics.requests
-        let frames = node.context.metrics.frames
+        let requests = node.metrics.requests
+        let frames = node.metrics.frames
         runTurn(events: count, isResting: isResting)
         guard let slow = turns.end(at: SystemClock.instant()) else { return }
-        node.context.warn(
+        node.warn(
             "slow-turn",
             [
                 "duration": .duration(slow.duration),
                 "slowest_phase": .text(slow.slowestPhase.rawValue),
                 "phase_duration": .duration(slow.phaseDuration),
-                "requests": .count(node.context.metrics.requests &- requests),
-                "peer_frames": .count(node.context.metrics.frames &- frames),
+                "requests": .count(node.metrics.requests &- requests),
+                "peer_frames": .count(node.metrics.frames &- frames),
                 "hint":
                     "all clients of the node have waited; see SLOWLOG, and whether the process has a core",
             ])
@@ -590,7 +590,7 @@ extension GrepvineServer {
         throttledSessions.sort { $0.turn.rank < $1.turn.rank }
         var served = 0
         let waiting = throttledSessions.count
-        while served < waiting, node.canAcceptRequests, !node.context.slice.isOver {
+        while served < waiting, node.canAcceptRequests, !node.isSliceOver {
             let session = throttledSessions[served]
             served += 1
             session.isQueued = false
@@ -623,7 +623,7 @@ extension GrepvineServer {
     /// Asks a worker thread to page in values that were spilled to disk, and resumes the session
     /// when they are in memory.
     func read(_ values: [ColdValueLocation], for session: ServerSession) {
-        node.context.metrics.coldReads += UInt64(values.count)
+        node.metrics.coldReads += UInt64(values.count)
         if coldReadThread?.post((session.id, values)) != true { resumeAfterColdRead(session) }
     }
 
@@ -686,8 +686,8 @@ extension GrepvineServer {
             if dirtySessions.isEmpty { withDisk { $0.beginGroupCommit(node, now: now.instant) } }
         } while !node.context.isDrained || !dirtySessions.isEmpty || hasResumed
         datagrams.flush()
-        if node.context.metrics.ingest.hasFinishedBatches {
-            node.context.metrics.ingest.recordFinishedBatches(at: SystemClock.instant())
+        if node.metrics.ingest.hasFinishedBatches {
+            node.metrics.ingest.recordFinishedBatches(at: SystemClock.instant())
         }
     }
 
@@ -815,7 +815,7 @@ extension GrepvineServer {
 
     private func buildIndex(_ task: TrigramIndexTask) {
         // A node that spills values stores the index as a file, to save memory.
-        let directory = node.replica.store.configuration.spills ? configuration.dataDirectory : nil
+        let directory = node.store.configuration.spills ? configuration.dataDirectory : nil
         let isQueued = indexThread.post { [indexThread] in
             // A search that yields to this thread would otherwise wait for the kernel's next
             // scheduler tick. Each yield forfeits the rest of the time slice, so that is short.
@@ -893,7 +893,7 @@ extension GrepvineServer {
 
     /// Logs why something was refused or postponed that will be possible again.
     func warn(ofShortage reason: any Error) {
-        node.context.warn("resource-shortage", ["reason": .text("\(reason)")])
+        node.warn("resource-shortage", ["reason": .text("\(reason)")])
     }
 
     private func resolveSeed(_ name: GrepvineAddress) {
@@ -1007,9 +1007,9 @@ extension GrepvineServer {
 
     func updateDiskMetrics() {
         disk?.wal.recheckFreeSpace()
-        node.context.metrics.disk = disk?.wal.metrics
+        node.metrics.disk = disk?.wal.metrics
         let syncAge: Duration? = withDisk { $0.checkProgress(now: now.instant) }
-        node.context.metrics.disk?.syncAge = syncAge ?? .zero
+        node.metrics.disk?.syncAge = syncAge ?? .zero
     }
 }
 
@@ -1062,7 +1062,7 @@ extension GrepvineServer {
     /// For a node with seeds, also warns about a name derived from the host name and about an
     /// unreachable address.
     private func warnAboutIdentity(isPersistedMember: Bool) {
-        let known = node.context.topology?.members.first { $0.id == node.id }?.name
+        let known = node.topology?.members.first { $0.id == node.id }?.name
         if let known, known != configuration.node.name {
             logEvent(
                 .warning, "name-changed",
@@ -1085,7 +1085,7 @@ extension GrepvineServer {
                 hint: "the cluster identifies this node by its name; set --name so that the name"
                     + " survives a change of host name")
         }
-        if node.context.topology?.members.count == 1, configuration.node.expectedNodes ?? 0 > 1 {
+        if node.topology?.members.count == 1, configuration.node.expectedNodes ?? 0 > 1 {
             logEvent(
                 .warning, "expect-ignored",
                 hint: "the data directory belongs to a single-node cluster, which new nodes can"

@@ -131,7 +131,7 @@ private func obstacleToServing(of node: Node, with names: [String]) -> String? {
     if let reason = node.notReadyReason { return reason }
     guard let topology = node.topology, topology.plan == nil else { return "partitions are moving" }
     let serving = node.members().filter {
-        node.context.isReachable($0.id) && topology.member($0.id) != nil && $0.liveness == .alive
+        node.isReachable($0.id) && topology.member($0.id) != nil && $0.liveness == .alive
             && $0.recoveringPartitions == 0
     }
     return names.first { !serving.map(\.name).contains($0) }.map { "\($0) is not serving yet" }

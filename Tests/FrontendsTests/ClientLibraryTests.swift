@@ -1,10 +1,10 @@
 import GrepvineDistCore
 import GrepvineDocuments
-import GrepvineEngine
 import GrepvineNodeCore
 import TestSupport
 import Testing
 
+@testable import GrepvineEngine
 @testable import NodeTestSupport
 
 @Suite("Commands that the client libraries of .NET, Go and Java send")

@@ -1,11 +1,11 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineSearch
 import GrepvineStorage
 import GrepvineTransport
 import TestSupport
 import Testing
 
+@testable import GrepvineEngine
 @testable import GrepvineFrontends
 @testable import GrepvineHTTP
 @testable import GrepvineNodeCore

@@ -1,11 +1,11 @@
 import Foundation
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineNodeCore
 import GrepvineStorage
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineEngine
 @testable import GrepvineServer
 
 @Suite("Group commit (D1)")

@@ -1,9 +1,9 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineNodeCore
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineEngine
 @testable import GrepvineSimulation
 
 /// `compare-traces.sh` proves nothing about a reply that the hash does not cover.

@@ -7,7 +7,11 @@ package import GrepvineStorage
 extension Node {
     package var id: NodeID { context.id }
 
+    @inline(__always)
     package var configuration: NodeConfiguration { context.configuration }
+
+    @inline(__always)
+    package var limits: NodeLimits { context.limits }
 
     package var topology: Topology? { context.topology }
 

@@ -98,6 +98,28 @@ extension Node {
         dispatchEvents()
     }
 
+    /// See `ClientReplies.holdChunkedReads`.
+    package func holdChunkedReads(of session: UInt64) {
+        context.replies.holdChunkedReads(of: session)
+    }
+
+    /// Reserves memory for the keys that a listing has collected. Returns false if it must wait; it
+    /// then gets an empty page with this cursor.
+    package func reserveListing(_ bytes: Int, cursor: UInt64, _ request: RequestID) -> Bool {
+        context.reserve(
+            bytes, for: MemoryHolder(.listings, request),
+            then: .effect(.keys(KeyspaceQueryResult(cursor: cursor), request)))
+    }
+
+    package func randomNumber() -> UInt64 { keyspaceQueries.randomNumber(context) }
+
+    package func randomCursor() -> UInt64 { keyspaceQueries.randomCursor(context, replica) }
+
+    /// Delivers the result of a FLUSHDB, whose steps have had replies of their own.
+    package func finishFlush(_ response: Response, _ request: RequestID) {
+        context.perform(.reply(response, request))
+    }
+
     /// Ends a read that has returned a chunked collection, or replaces it with `retry`, which runs
     /// before the connection's later requests on the key.
     package func continueChunkedRead(_ id: RequestID, with retry: Request?) {

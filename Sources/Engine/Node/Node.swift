@@ -17,9 +17,9 @@ import GrepvineTransport
 /// many fields are slow to compile.
 package final class Node {
     /// State shared by the components: identity, clocks, peers, timers and pending output.
-    package let context: NodeContext
-    /// The data that this node stores as an owner. Other modules change it only through `Node`.
-    package let replica: LocalReplica
+    let context: NodeContext
+    /// The data that this node stores as an owner.
+    let replica: LocalReplica
     package let started: Instant
     /// Whether the node knew its cluster when it started.
     private let hasStoredTopology: Bool

@@ -22,8 +22,8 @@ package struct OutboundPeerSession {
     /// Writes the hello frame. Call this once the connection is established.
     package func sendHello(node: Node, output: inout IOBuffer) {
         let header = FrameHeader(
-            kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.context.topology?.epoch ?? 0)
-        output.appendFrame(header, body: node.context.hello().encoded())
+            kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.topology?.epoch ?? 0)
+        output.appendFrame(header, body: node.hello().encoded())
     }
 
     package mutating func receive(_ input: inout IOBuffer, node: Node) {
@@ -35,7 +35,7 @@ package struct OutboundPeerSession {
         case .welcome: handleWelcome(body, node: node)
         case .rejected:
             if let refused = try? GrepvineError(decoding: body) {
-                node.context.handshakeRejected(by: peer, refused)
+                node.handshakeRejected(by: peer, refused)
             }
             state = .closing
         default: state = .closing

@@ -25,7 +25,7 @@ struct RPCAuthorization {
             let isOpen = origin.certificate == nil && !node.configuration.requiresNodeCertificates
             if isOpen || origin.certificate == .node { return .accepted }
             let reason = "only the holder of a node's certificate may connect as a member"
-            node.context.warn(
+            node.warn(
                 "member-not-authenticated",
                 ["address": .text(origin.address), "reason": .text(reason)])
             return .refused(GrepvineError.notApplied(.unauthenticated, reason))
@@ -37,7 +37,7 @@ struct RPCAuthorization {
         }
         return caller.isAuthenticated
             ? .accepted
-            : .refused(node.access.failure(for: .unauthenticated, of: caller, node.context))
+            : .refused(node.failure(for: .unauthenticated, of: caller))
     }
 
     /// Checks a request and limits a grep to the caller's keys. Returns the reason for a refusal.
@@ -64,7 +64,7 @@ struct RPCAuthorization {
         } else if case .subscription = request {
             hasSubscribed = true
         } else if let action = request.auditedAction {
-            node.context.audit(action, by: caller)
+            node.audit(action, by: caller)
         }
         return nil
     }
@@ -88,7 +88,7 @@ struct RPCAuthorization {
             let operations = request.operations
                 ?? (caller.permissions.isUnrestricted ? [Operation(other)] : nil)
         else {
-            node.access.record(.command(other.name), of: caller, in: "toplevel", node.context)
+            node.record(.command(other.name), of: caller, in: "toplevel")
             return AccessDenial.command(other.name).failure(user: caller.name)
         }
         var timestamp = HybridTimestamp(rawValue: clock)
@@ -125,10 +125,10 @@ struct RPCAuthorization {
                 .permissionDenied,
                 "user \(caller.name) may not read any key with the prefix '\(GrepvineKey(prefix))'")
         }
-        guard !node.context.trusts(timestamp) else { return nil }
+        guard !node.trusts(timestamp) else { return nil }
         return GrepvineError.notApplied(
             .badRequest,
-            "the client's clock is more than \(NodeContext.clientClockTolerance) ahead of this"
+            "the client's clock is more than \(Node.clientClockTolerance) ahead of this"
                 + " node's; nothing was written")
     }
 
@@ -154,7 +154,7 @@ struct RPCAuthorization {
     mutating func revalidate(node: Node) -> Bool {
         let scope = caller.permissions.scope(for: .grep)
         let selectors = caller.permissions.selectors
-        guard node.access.revalidate(&caller, node.context) else { return false }
+        guard node.revalidate(&caller) else { return false }
         if selectors != caller.permissions.selectors {
             guard !hasSubscribed else { return false }
             node.invalidateTrackedKeys(of: caller.session)
@@ -170,18 +170,6 @@ extension Request {
         case .changes(let query): query.grep?.keyPrefix ?? query.prefix
         default: nil
         }
-    }
-}
-
-extension NodeContext {
-    /// How far a restricted client may move this node's clock ahead of its time. It leaves half of
-    /// the peers' tolerance (rule V3) for the differences between the nodes.
-    static let clientClockTolerance = VersionClock.tolerance / 2
-
-    /// Returns whether a restricted client's timestamp may advance the clock. The bound does not
-    /// move with the clock, so repeated steps cannot add up and disturb the writes of others.
-    func trusts(_ timestamp: HybridTimestamp) -> Bool {
-        timestamp <= clockForClients || timestamp.wall - now.wall <= Self.clientClockTolerance
     }
 }
 
@@ -285,7 +273,7 @@ extension RPCAuthorization {
     ) -> Bool {
         // Odd origins mark Paxos ballots.
         let isAllowed = record.version.origin & 1 == 0 && permits(record, node)
-        if isAllowed, node.context.trusts(record.clock) { return true }
+        if isAllowed, node.trusts(record.clock) { return true }
         let reply = WriteReplyMessage(.refused(isAllowed ? .clockSkew : .permissionDenied))
         output.appendFrame(Self.header(.writeReply, id, node), body: reply.encoded())
         return false
@@ -300,7 +288,7 @@ extension RPCAuthorization {
 
     private static func header(_ kind: FrameKind, _ id: UInt64, _ node: Node) -> FrameHeader {
         FrameHeader(
-            kind: kind.rawValue, requestID: id, epoch: node.context.topology?.epoch ?? 0,
-            clock: node.context.clockForClients.rawValue)
+            kind: kind.rawValue, requestID: id, epoch: node.topology?.epoch ?? 0,
+            clock: node.clockForClients.rawValue)
     }
 }

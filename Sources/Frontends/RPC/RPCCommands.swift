@@ -27,7 +27,7 @@ struct RPCCommands {
                 throw Self.invalid("'\(name)' needs a Redis connection")
             }
             for position in command.keyPositions {
-                if let failure = node.context.failure(ofKey: Array(command[position])) {
+                if let failure = node.failure(ofKey: Array(command[position])) {
                     throw failure
                 }
             }
@@ -56,7 +56,7 @@ struct RPCCommands {
         let plan = ExecPlan(commands, node: node)
         if let script = plan.steps.first(where: { $0.position == nil }) {
             let text = ScriptingCommands.error(forCall: script.arguments, node)
-            return node.context.reply(.atomic(.error(text), .zero), to: id)
+            return node.reply(.atomic(.error(text), .zero), to: id)
         }
         var transaction = plan.transaction
         if !isTransaction {
@@ -70,8 +70,8 @@ struct RPCCommands {
             if definition === CommandDefinition.publish,
                 command[1].count <= TransactionContext.maxChannelLength
             {
-                return node.pubSub.publish(
-                    Array(command[2]), to: Array(command[1]), id, node.context)
+                return node.publish(
+                    Array(command[2]), to: Array(command[1]), id)
             }
             if definition.isScript, let text = transaction.script(calledBy: command) {
                 transaction = Transaction(.script(Array(text), call: command))

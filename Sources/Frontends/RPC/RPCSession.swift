@@ -117,7 +117,7 @@ package final class RPCSession {
     ) {
         // Direct writes reach the store without `Node.handle`.
         defer { node.publishChanges() }
-        hasTurn = isThrottled && !node.context.slice.isOver
+        hasTurn = isThrottled && !node.isSliceOver
         isThrottled = false
         readTime = coldValueWait.readTime(now: node.now.instant)
         // Check the output size too: a small request can have a large reply, and replica reads
@@ -126,14 +126,14 @@ package final class RPCSession {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore:
                 if case .peer(let peer) = state, !input.isEmpty, input.count != partialBytes {
-                    node.context.recordPartialFrame(from: peer)
+                    node.recordPartialFrame(from: peer)
                 }
                 partialBytes = input.count
                 return
             case .invalid(let error):
                 return close(invalidFrame: error.description, node)
             case .frame(let header, let body, let length):
-                if canDefer, node.replica.store.hasColdValues, repliedItems == 0,
+                if canDefer, node.hasColdValues, repliedItems == 0,
                     canWaitForColdValues(for: header),
                     startColdValueWait(input.readable, node)
                 {
@@ -146,7 +146,7 @@ package final class RPCSession {
                 {
                     input.consume(length)
                 }
-                if node.context.hasManyEffects, canDefer, case .peer = state { return }
+                if node.hasManyEffects, canDefer, case .peer = state { return }
             }
         }
     }
@@ -166,7 +166,7 @@ package final class RPCSession {
         func addKey(_ key: UnsafeRawBufferPointer) {
             guard isPeer || caller.isUnrestricted || caller.permissions.gettable.contains(key.bytes)
             else { return }
-            let hash = node.replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            let hash = node.hash(of: key, partition: Slot(of: key.bytes).partition)
             keys.append(RecordStore.Prefetch(hash, for: .value))
         }
         while max(checkedFrames, keys.count) < Self.maxLookahead,
@@ -185,7 +185,7 @@ package final class RPCSession {
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
         let isWaiting = coldValueWait.begin(
-            node.replica.store.nonResidentValues(of: keys), at: node.now.instant)
+            node.nonResidentValues(of: keys), at: node.now.instant)
         // Nothing has to be loaded from disk, so the caller handles the current frame now. Remove
         // it from the count of frames that were already checked for values on disk.
         if !isWaiting { checkedFrames -= 1 }
@@ -206,7 +206,7 @@ package final class RPCSession {
         switch (state, FrameKind(rawValue: header.kind)) {
         case (.handshake, .hello): handleHello(header, body, node: node, output: &output)
         case (.client, .request): handleRequest(header, body, node: node, output: &output)
-        case (.client, .ping): node.context.appendPong(to: &output)
+        case (.client, .ping): node.appendPong(to: &output)
         case (.client, .write), (.client, .read), (.client, .writeBatch), (.client, .versionBatch),
             (.client, .readBatch), (.client, .missedWrite):
             if authorization.caller.isUnrestricted, allowedItems == nil {
@@ -225,7 +225,7 @@ package final class RPCSession {
     }
 
     private func close(invalidFrame reason: String, _ node: Node) {
-        node.context.record(invalidFrame: reason, from: address)
+        node.record(invalidFrame: reason, from: address)
         state = .closing
     }
 
@@ -243,7 +243,7 @@ package final class RPCSession {
             }
         }
         var header = header
-        if !node.context.trusts(HybridTimestamp(rawValue: header.clock)) { header.clock = 0 }
+        if !node.trusts(HybridTimestamp(rawValue: header.clock)) { header.clock = 0 }
         guard let items = allowedItems else {
             return handleReplicaRequest(header, body, node: node, output: &output)
         }
@@ -258,10 +258,10 @@ package final class RPCSession {
             guard !node.storeHint(fromClient: body) else { return }
             return close(invalidFrame: "cannot decode missed-write report", node)
         }
-        let before = node.context.metrics.requests
-        defer { answered.add(direct: header, node.context.metrics.requests - before, at: readTime) }
+        let before = node.metrics.requests
+        defer { answered.add(direct: header, node.metrics.requests - before, at: readTime) }
         let isTraced = repliedItems == 0 && isSampled(header, node: node)
-        let span = isTraced ? node.context.beginReplicaSpan(header, session: id) : nil
+        let span = isTraced ? node.beginReplicaSpan(header, session: id) : nil
         defer { span?.end(state == .closing ? .badRequest : nil) }
         switch node.serveDirectClient(
             header, body, after: repliedItems, for: directReads, output: &output)
@@ -275,7 +275,7 @@ package final class RPCSession {
         }
         guard directRead == .granted else { return }
         directRead = nil
-        node.context.budget.release(directReads)
+        node.releaseMemory(of: directReads)
     }
 
     private var directReads: MemoryHolder { MemoryHolder(.replies, session: id, number: 1) }
@@ -289,10 +289,7 @@ package final class RPCSession {
     /// boot must be dropped, because they could invalidate what this replica has already reported
     /// to the recovering peer (rule R5). The same holds if this node has turned to another cluster.
     private func isCurrentBoot(_ peer: NodeID, _ node: Node) -> Bool {
-        guard peerBoot.seen != node.context.peers.bootsSeen else { return true }
-        guard node.context.peers.isCurrentCluster(handshake: peerBoot.seen) else { return false }
-        peerBoot.seen = node.context.peers.bootsSeen
-        return node.context.peers.isCurrentBoot(peerBoot.bootEpoch, of: peer)
+        node.isCurrentBoot(peerBoot.bootEpoch, of: peer, seen: &peerBoot.seen)
     }
 
     private func handleCompressedFrame(
@@ -308,7 +305,7 @@ package final class RPCSession {
             // Only the compressed size was reserved when the frame was read.
             if state == .client, header.kind == FrameKind.request.rawValue,
                 decompressed.count > MemoryBudget.largeSize,
-                node.context.budget.isNearlyFull
+                node.isClientMemoryNearlyFull
             {
                 let cause =
                     "a request of \(decompressed.count) bytes does not fit into client-memory"
@@ -345,14 +342,14 @@ package final class RPCSession {
         case .success(let welcome):
             let reply = FrameHeader(
                 kind: FrameKind.welcome.rawValue, requestID: header.requestID, epoch: welcome.epoch,
-                clock: hello.node == nil ? node.context.clockForClients.rawValue : 0)
+                clock: hello.node == nil ? node.clockForClients.rawValue : 0)
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
-            if hello.isNoTouch { node.context.noTouchSessions.insert(id) }
+            if hello.isNoTouch { node.setNoTouch(true, for: id) }
             isAuthenticated = true
             decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
             announcedEpoch = welcome.epoch
-            peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)
+            peerBoot = (hello.bootEpoch, node.bootsSeen)
         case .failure(let error): reject(error, header.requestID, output: &output)
         }
     }
@@ -383,16 +380,16 @@ package final class RPCSession {
         }
         hasTurn = false
         pending.add(header.requestID, frameBytes: body.count, replyBytes: replyBytes ?? 0)
-        isShortOfMemory = node.context.budget.isShort
+        isShortOfMemory = node.isShortOfClientMemory
         guard var request else {
             let failure = GrepvineError.notApplied(
                 .badRequest, "cannot decode the request; nothing was executed")
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
         timers.start(RPCOperation(request), header.requestID, at: readTime)
-        let outer = node.context.enter(
+        let outer = node.enter(
             isSampled(header, node: node) ? beginSpan(of: request, header, node: node) : nil)
-        defer { node.context.enter(outer) }
+        defer { node.enter(outer) }
         var commands: RPCCommands?
         do throws(GrepvineError) {
             if case .commands(let list, let isTransaction) = request {
@@ -405,8 +402,7 @@ package final class RPCSession {
             return deliver(.failure(error), header.requestID, node: node, output: &output)
         }
         if case .subscription(let step) = request {
-            return node.pubSub.handle(
-                step, authorization.caller.permissions, id, node.context, node.replica)
+            return node.submit(step, authorization.caller.permissions, id)
         }
         if case .job(let job) = request { return node.submit(job, by: authorization.caller, id) }
         if case .access(let change) = request {
@@ -415,7 +411,7 @@ package final class RPCSession {
         }
         // Advance the clock past the client's. If this write is a retry, a replica may hold the
         // first attempt, and the retry needs a higher timestamp.
-        guard node.context.observe(header.clock) || !request.isWrite else {
+        guard node.observe(header.clock) || !request.isWrite else {
             let failure = GrepvineError.notApplied(
                 .badRequest,
                 "the client's clock is more than \(VersionClock.tolerance) ahead of this node's; "
@@ -435,7 +431,7 @@ package final class RPCSession {
     ) {
         guard !authorization.login.isPending else { return authorization.login.receive(response) }
         pending.remove(number)
-        if let span = node.context.spans.span(of: RequestID(session: id, number: number)) {
+        if let span = node.span(of: RequestID(session: id, number: number)) {
             if let errorType = response.errorType { span.fail(errorType) }
             span.end()
         }
@@ -447,7 +443,7 @@ package final class RPCSession {
     /// rebalance is in progress. An idle client would otherwise never learn of new members, and
     /// could not find the cluster once the old ones have left. Returns whether it sent anything.
     package func announceTopology(node: Node, output: inout IOBuffer) -> Bool {
-        guard state == .client, let topology = node.context.topology,
+        guard state == .client, let topology = node.topology,
             topology.epoch > announcedEpoch, topology.plan == nil
         else { return false }
         announcedEpoch = topology.epoch
@@ -461,11 +457,11 @@ package final class RPCSession {
         _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         var response = response.withoutAccounts
-        node.context.useClientAddresses(in: &response)
+        node.useClientAddresses(in: &response)
         let header = FrameHeader(
             kind: FrameKind.response.rawValue, requestID: number,
-            epoch: node.context.topology?.epoch ?? 0,
-            clock: node.context.clockForClients.rawValue)
+            epoch: node.topology?.epoch ?? 0,
+            clock: node.clockForClients.rawValue)
         var body = response.valueBytes > FrameHeader.maxFrameSize ? [] : response.encoded()
         if body.isEmpty || FrameHeader.size + body.count > FrameHeader.maxFrameSize {
             let cause = "the reply exceeds the limit of \(FrameHeader.maxFrameSize) bytes"
@@ -488,11 +484,11 @@ extension RPCSession {
 
     /// Returns whether a request that holds `size` bytes waits for the next `TimeSlice`.
     private func mustYield(before request: Request?, size: Int, _ node: Node) -> Bool {
-        guard !hasTurn, node.context.slice.isOver else { return false }
+        guard !hasTurn, node.isSliceOver else { return false }
         guard case .atomic(let key, let command)? = request else {
             return size > TimeSlice.quickSize
         }
-        return node.replica.mayBeSlow(command, on: key)
+        return node.mayBeSlow(command, on: key)
     }
 }
 
@@ -501,7 +497,7 @@ extension RPCSession {
     /// Returns whether a client's frame has a sampled context, or is selected by the node.
     @inline(__always)
     private func isSampled(_ header: FrameHeader, node: Node) -> Bool {
-        header.trace.span != 0 || node.context.isSampleDue()
+        header.trace.span != 0 || node.isSampleDue()
     }
 
     /// Starts the span of a request. Returns nil if the request is not traced after all.
@@ -512,7 +508,7 @@ extension RPCSession {
         guard number < .max, let name = request.spanName(hasParent: remote != nil) else {
             return nil
         }
-        let span = node.context.beginRequestSpan(
+        let span = node.beginRequestSpan(
             name, remote: remote, session: id, numbers: number..<number + 1)
         span?.setOperation(name, protocol: "grepvine")
         return span

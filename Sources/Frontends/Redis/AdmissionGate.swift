@@ -108,7 +108,7 @@ struct AdmissionGate: ~Copyable {
 
     /// Applies a change of the cluster's users. Returns false if the account is no longer valid.
     mutating func revalidate(node: Node) -> Bool {
-        let isValid = node.access.revalidate(&caller, node.context)
+        let isValid = node.revalidate(&caller)
         invariant(
             isValid || !caller.isAuthenticated, rule: "U2", "\(caller.name) outlives its account")
         return isValid
@@ -117,7 +117,7 @@ struct AdmissionGate: ~Copyable {
     /// Returns in which forms `admit` would certainly accept a command on one key.
     @inline(__always)
     func fastRoute(for parsed: ParsedCommand, _ arguments: RESPArguments, node: Node) -> FastRoute {
-        guard mode == .fast, !node.context.redirects(parsed.partition, node.replica) else {
+        guard mode == .fast, !node.redirects(parsed.partition) else {
             return .closed
         }
         if arguments.count > 1, Self.namesDatabase(arguments[1]) { return .closed }
@@ -277,7 +277,7 @@ struct AdmissionGate: ~Copyable {
     func audit(_ spec: RESPCommandSpec, count: Int, node: Node, _ argument: (Int) -> [UInt8]) {
         guard isAudited(node), let form = spec.access.form(count: count, argument), form.needsAudit
         else { return }
-        node.context.audit(form.rule.name, by: caller)
+        node.audit(form.rule.name, by: caller)
     }
 
     /// False for an anonymous client, whose name would say nothing.

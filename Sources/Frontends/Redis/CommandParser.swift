@@ -225,12 +225,12 @@ struct CommandParser: ~Copyable {
     ) -> Batch {
         // The limit on values is a cluster setting, and can change. The decoder lets oversized keys
         // through, because the node rejects them with a more specific error.
-        let maxBulkLength = max(node.context.limits.maxValueSize, GrepvineKey.maxLength + 1)
+        let maxBulkLength = max(node.limits.maxValueSize, GrepvineKey.maxLength + 1)
         // A login lifts the limits for the next command, so that is not parsed ahead.
         decoder.limits =
             isAuthenticated
             ? RESPLimits(
-                maxBulkLength: maxBulkLength, maxCommandLength: node.context.limits.maxCommandSize)
+                maxBulkLength: maxBulkLength, maxCommandLength: node.limits.maxCommandSize)
             : Self.limitsBeforeLogin
         var batch = Batch()
         while case .more = batch.ending, commands.count < (isAuthenticated ? Self.capacity : 1) {
@@ -256,7 +256,7 @@ struct CommandParser: ~Copyable {
             }
         }
         if commands.count > 1, accessesStoreImmediately(readLevel, node) {
-            hashes.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
+            node.prefetch(hashes)
         }
         return batch
     }
@@ -293,7 +293,7 @@ struct CommandParser: ~Copyable {
     /// Whether prefetching pays off for the parsed commands. Unlike GET and SET, most commands look
     /// at the local record before they ask other replicas.
     private func accessesStoreImmediately(_ readLevel: GrepvineConsistency?, _ node: Node) -> Bool {
-        node.replica.accessesStoreImmediately(readingAt: readLevel, node.context)
+        node.accessesStoreImmediately(readingAt: readLevel)
             || commands.contains { $0.kind == .script || $0.kind == .other }
     }
 
@@ -305,7 +305,7 @@ struct CommandParser: ~Copyable {
             else { continue }
             for number in keys.fixed(in: parsed.command.count) where number > 1 {
                 let key = decoder[parsed.command, number]
-                let hash = node.replica.store.hash(
+                let hash = node.hash(
                     of: key, partition: Slot(of: key.bytes).partition)
                 hashes.append(RecordStore.Prefetch(hash, for: .value))
             }
@@ -334,7 +334,7 @@ struct CommandParser: ~Copyable {
         }
         let key = decoder[command, 1]
         let partition = Slot(of: key.bytes).partition
-        let hash = node.replica.store.hash(of: key, partition: partition)
+        let hash = node.hash(of: key, partition: partition)
         let replaces = kind == .set || kind == .setex
         hashes.append(RecordStore.Prefetch(hash, for: replaces ? .write : .value))
         return ParsedCommand(

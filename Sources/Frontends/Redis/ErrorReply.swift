@@ -1,20 +1,11 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineNodeCore
-import GrepvineStorage
 
 /// The texts of error replies that several commands share.
 enum ErrorReply {
     static func outOfMemory(_ node: Node) -> String {
-        let cause =
-            switch node.replica.store.shortage {
-            case .diskSpace?: "not enough disk space on this node; \(NodeContext.diskRemedy)"
-            case let shortage?: NodeContext.remedy(for: shortage)
-            case nil:
-                "command not allowed when used memory > 'max-memory'; "
-                    + node.context.spaceRemedy(for: node.context.id)
-            }
-        return "OOM \(cause); nothing was written"
+        "OOM \(node.causeOfOverload); nothing was written"
     }
 
     /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients

@@ -57,7 +57,7 @@ struct ExecPlan {
             // A later EVALSHA of the same block needs the script before the transaction runs.
             if command.count == 3,
                 String(decoding: command[1], as: UTF8.self).uppercasedKeyword == "LOAD",
-                let engine = node.context.scriptEngine,
+                let engine = node.scriptEngine,
                 engine.compileError(in: Array(command[2])) == nil
             {
                 node.scripts.add(Array(command[2]))
@@ -71,7 +71,7 @@ struct ExecPlan {
     private mutating func script(_ command: ArgumentVector, _ spec: RESPCommandSpec, _ node: Node)
         -> ArgumentVector?
     {
-        guard node.context.scriptEngine != nil, command.scriptInputs != nil else { return nil }
+        guard node.scriptEngine != nil, command.scriptInputs != nil else { return nil }
         var text = command[1]
         if spec.definition.route == .script(byHash: true) {
             guard let cached = node.scripts[String(decoding: text, as: UTF8.self)] else {

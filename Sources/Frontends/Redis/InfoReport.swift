@@ -76,7 +76,7 @@ enum InfoReport {
             "used_memory_dataset": store.liveBytes, "used_memory_dead": store.deadBytes,
             "used_memory_index": store.indexBytes, "used_memory_lua": "0",
             "mem_fragmentation_ratio": ratio(node.metrics.residentBytes, store.allocatedBytes),
-            "mem_segments": store.segments, "mem_clients_normal": node.context.budget.bytes,
+            "mem_segments": store.segments, "mem_clients_normal": node.clientMemoryBytes,
             "data_stored_bytes": store.storedBytes, "data_original_bytes": store.originalBytes,
             "compressed_values": store.compression.values,
         ])
@@ -206,8 +206,7 @@ enum InfoReport {
 
     /// Lists the databases that have keys. Those that `scope` covers only in part are left out.
     private static func keyspace(_ node: Node, _ scope: KeyScope?) -> String {
-        let partitions = Partition.all.filter { node.context.reportsKeys(in: $0, node.replica) }
-        var databases = node.store.databaseSizes(in: partitions)
+        var databases = node.reportedDatabaseSizes
         if let scope {
             databases = databases.filter { scope.covers(DatabaseSet(database: $0.key)) }
         }
@@ -220,10 +219,10 @@ enum InfoReport {
             "node_id": "\(node.id)", "node_name": node.configuration.name,
             "cluster_name": node.configuration.cluster, "epoch": node.topology?.epoch ?? 0,
             "members": node.topology?.members.count ?? 0,
-            "protocol": node.context.gossip.commonProtocol ?? 0,
+            "protocol": node.gossip.commonProtocol ?? 0,
             "read_consistency": node.configuration.readConsistency.rawValue,
             "write_consistency": node.configuration.writeConsistency.rawValue,
-            "recovering_partitions": node.replica.recoveringCount,
+            "recovering_partitions": node.recoveringPartitionCount,
         ])
     }
 
@@ -238,7 +237,7 @@ enum InfoReport {
     static func clusterInfo(_ node: Node) -> String {
         let view = RedisClusterView(node)
         let masters = Set(view.ranges.compactMap(\.master)).count
-        let served = Partition.all.count { node.context.isServed($0) } * Int(Partition.slots)
+        let served = Partition.all.count { node.isServed($0) } * Int(Partition.slots)
         let epoch = node.topology?.epoch ?? 0
         return lines([
             "cluster_enabled": "1", "cluster_state": served == Slot.count ? "ok" : "fail",
@@ -258,7 +257,7 @@ enum InfoReport {
         // Clients expect a line with the flag `myself`, also from a node that has left.
         var own = ""
         if topology.member(node.id) == nil {
-            let (address, port) = node.context.ownEndpoint
+            let (address, port) = node.ownEndpoint
             own =
                 "\(node.id.redisID) \(address.host):\(port)@\(address.port) myself,master - 0 0"
                 + " \(topology.epoch) connected\n"
@@ -276,14 +275,5 @@ enum InfoReport {
                 + slots.joined() + "\n"
         }
         return members.joined() + own
-    }
-}
-
-extension NodeContext {
-    /// Returns true if enough replicas of `partition` are reachable for the default read and write
-    /// consistency levels.
-    func isServed(_ partition: Partition) -> Bool {
-        canServe(partition, at: configuration.readConsistency)
-            && canServe(partition, at: configuration.writeConsistency)
     }
 }

@@ -23,22 +23,22 @@ struct RedisClusterView {
     /// - Parameter host: The host that the client connected to. It replaces the loopback address
     ///   that a single node advertises when it listens on all interfaces.
     init(_ node: Node, reachedAt host: String? = nil) {
-        let members = node.context.topology?.members ?? []
+        let members = node.topology?.members ?? []
         let endpoints = members.map { member in
-            var (address, respPort) = node.context.endpoint(of: member)
+            var (address, respPort) = node.endpoint(of: member)
             if let host, members.count == 1, member.id == node.id,
                 node.configuration.clientHost == nil,
                 ["127.0.0.1", "::1"].contains(address.host)
             {
                 address = GrepvineAddress(host: host, port: address.port)
             }
-            let availability = node.context.availability(of: member.id, node.replica)
+            let availability = node.availability(of: member.id)
             return (address: address, respPort: respPort, availability: availability)
         }
         var ranges: [MasterRange] = []
         for partition in Partition.all where !members.isEmpty {
-            let destination = node.context.topology?.move(of: partition)?.destination
-            let master = node.context.topology?.ownerIndexes(of: partition).map { Int($0) }
+            let destination = node.topology?.move(of: partition)?.destination
+            let master = node.topology?.ownerIndexes(of: partition).map { Int($0) }
                 .filter { members[$0].id != destination }
                 .filter { endpoints[$0].availability != .unavailable }
                 .min { endpoints[$0].availability < endpoints[$1].availability }

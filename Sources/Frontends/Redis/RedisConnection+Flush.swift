@@ -91,6 +91,6 @@ extension RedisConnection {
     }
 
     private func finish(_ flush: DatabaseFlush, _ response: Response, node: Node) {
-        node.context.perform(.reply(response, RequestID(session: id, number: flush.number)))
+        node.finishFlush(response, RequestID(session: id, number: flush.number))
     }
 }

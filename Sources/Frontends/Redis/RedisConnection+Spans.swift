@@ -9,7 +9,7 @@ extension RedisConnection {
     /// command is not traced after all.
     @inline(never)
     func beginSpan(of parsed: ParsedCommand, node: Node) -> Bool {
-        guard node.context.selectSample() else { return false }
+        guard node.selectSample() else { return false }
         // A command that is queued for EXEC belongs to the span of EXEC.
         guard gate.caller.isAuthenticated,
             let spec = RESPCommandSpec.named(parser[parsed.command, 0]),
@@ -17,20 +17,20 @@ extension RedisConnection {
         else { return false }
         let name = spec.name.uppercased()
         guard
-            let span = node.context.beginRequestSpan(
+            let span = node.beginRequestSpan(
                 name, remote: nil, session: id, numbers: queue.nextNumber..<UInt64.max)
         else { return false }
         span.setOperation(name, protocol: "redis")
         span.set("db.namespace", "\(state.database)")
         tracedCommands.append(span)
-        node.context.enter(span)
+        node.enter(span)
         return true
     }
 
     /// Leaves the span of the command that has just been executed.
     @inline(never)
     func leaveSpan(node: Node) {
-        node.context.enter(nil)
+        node.enter(nil)
         if isBlocked { tracedCommands.last?.isLogged = false }
         finishSubmission()
     }

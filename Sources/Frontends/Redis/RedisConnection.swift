@@ -163,7 +163,7 @@ package final class RedisConnection {
         defer { node.endBatch() }
         lastInputTime = node.now
         lastActivityTime = node.now
-        if maxReplySize == .max { maxReplySize = node.context.limits.maxReplySize }
+        if maxReplySize == .max { maxReplySize = node.limits.maxReplySize }
         readTime = coldValueWait.readTime(now: node.now.instant)
         isThrottled = node.isHoldingRequests && !input.isEmpty
         guard !isThrottled else { return parser.discardPrepared() }
@@ -190,7 +190,7 @@ package final class RedisConnection {
             let batch = parser.nextBatch(
                 &input, isAuthenticated: gate.caller.isAuthenticated, database: database,
                 readLevel: state.readLevel, node)
-            if node.replica.store.hasColdValues, input.readable.first == UInt8(ascii: "*"),
+            if node.hasColdValues, input.readable.first == UInt8(ascii: "*"),
                 startColdValueWait(node)
             {
                 return parser.stop(after: 0, &input)
@@ -208,7 +208,7 @@ package final class RedisConnection {
             }
             // Quick commands may exceed the time slice by a few batches.
             batches += 1
-            if batches >= 16, !input.isEmpty, node.context.slice.isOver { isThrottled = true }
+            if batches >= 16, !input.isEmpty, node.isSliceOver { isThrottled = true }
         }
     }
 
@@ -228,7 +228,7 @@ package final class RedisConnection {
                     ? parser.commands[position + 1].hash == parsed.hash : !batch.isExhausted
             }
             let isTraced =
-                node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: node)
+                node.advanceSampleCountdown() && beginSpan(of: parsed, node: node)
             if !takeFastRoute(parsed, node: node, output: &output) {
                 takeGeneralRoute(parser.arguments(of: parsed.command), node: node, output: &output)
             }
@@ -245,7 +245,7 @@ package final class RedisConnection {
             gate.caller.isUnrestricted
                 || parser.commands.allSatisfy({ gate.permits(parser.arguments(of: $0.command)) })
         else { return false }
-        let values = node.replica.store.nonResidentValues(of: parser.keyHashes(node))
+        let values = node.nonResidentValues(of: parser.keyHashes(node))
         return coldValueWait.begin(values, at: node.now.instant)
     }
 
@@ -255,14 +255,14 @@ package final class RedisConnection {
     ) {
         switch ending {
         case .more, .exhausted: return
-        case .http: node.context.warn("http-to-redis-port", ["address": .text(address)])
+        case .http: node.warn("http-to-redis-port", ["address": .text(address)])
         case .invalid(let error): reply(error: "ERR \(error)", &output)
         case .tooLarge where !gate.caller.isAuthenticated:
             reply(error: "ERR Protocol error: unauthenticated bulk length", &output)
         case .tooLarge(let violation):
             let text =
                 switch violation {
-                case .argument(let count): ErrorReply.text(for: node.context.valueTooLarge(count))
+                case .argument(let count): ErrorReply.text(for: node.valueTooLarge(count))
                 case .command(let limit):
                     "ERR command exceeds the limit of \(limit) bytes; nothing was executed"
                 }
@@ -331,7 +331,7 @@ package final class RedisConnection {
     /// Sends a command to all clients in MONITOR mode.
     func feedMonitors(_ arguments: RESPArguments, to node: Node) {
         let (text, clients) = commandStats.monitorLine(arguments, from: self, now: node.now.wall)
-        for client in clients { node.context.perform(.monitorLine(text, to: client)) }
+        for client in clients { node.send(monitorLine: text, to: client) }
     }
 
     package func clientListLine(_ subscriptions: Subscriptions, now: Instant) -> String {
@@ -462,16 +462,15 @@ extension RedisConnection {
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
     private func get(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool {
         let key = parser[parsed.command, 1]
-        switch node.replica.readLocally(
-            key, parsed.partition, parsed.hash, level: state.readLevel,
-            isCounted: node.context.countsReads(of: id), node.context)
+        switch node.readLocally(
+            key, parsed.partition, parsed.hash, level: state.readLevel, for: id)
         {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
             reply(error: CommandFailure.wrongType.text, &output)
         case .value(let record):
-            guard node.context.mayReply(with: record.valueLength, to: id) else { return false }
+            guard node.mayReply(with: record.valueLength, to: id) else { return false }
             output.appendBulk(record.value)
         }
         let number = Self.getNumber
@@ -494,9 +493,9 @@ extension RedisConnection {
     private func set(
         _ write: FastSet, _ parsed: ParsedCommand, node: Node, output: inout IOBuffer
     ) -> Bool {
-        switch node.replica.writeLocally(
+        switch node.writeLocally(
             parser[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
-            expiry: write.expiry, level: state.writeLevel, node.context)
+            expiry: write.expiry, level: state.writeLevel)
         {
         case .needsCoordinator: return false
         case .overloaded: reply(error: ErrorReply.outOfMemory(node), &output)
@@ -560,7 +559,7 @@ extension RedisConnection {
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, as command: AtomicCommand? = nil, node: Node
     ) -> Int? {
         let size = node.expectedBytes(key, hash)
-        guard size < node.context.budget.minLargeSize,
+        guard size < node.minReservedReplySize,
             node.beginGet(
                 key, hash, level: state.readLevel, nextRequest, as: command)
         else { return nil }
@@ -571,13 +570,13 @@ extension RedisConnection {
         readKeys.removeAll(keepingCapacity: true)
         for index in reads {
             let key = arguments[index + 1]
-            let hash = node.replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            let hash = node.hash(of: key, partition: Slot(of: key.bytes).partition)
             readKeys.append(RecordStore.Prefetch(hash, for: .value))
         }
         if reads.count > 1,
-            node.replica.accessesStoreImmediately(readingAt: state.readLevel, node.context)
+            node.accessesStoreImmediately(readingAt: state.readLevel)
         {
-            readKeys.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
+            node.prefetch(readKeys)
         }
     }
 }
@@ -668,8 +667,8 @@ extension RedisConnection {
         let isIdle = node.isKeyIdle(arguments[1], for: self.id)
         let size = max(command.size, isIdle ? node.expectedBytes(arguments[1], parsed.hash) : 0)
         let key = GrepvineKey(Array(arguments[1]))
-        if node.replica.workSize(of: command, on: key) > TimeSlice.quickSize { return false }
-        if node.context.slice.isOver, node.replica.mayBeSlow(command, on: key) { return false }
+        if node.workSize(of: command, on: key) > TimeSlice.quickSize { return false }
+        if node.isSliceOver, node.mayBeSlow(command, on: key) { return false }
         let format =
             write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
         pushOrder.add(id.number, write.definition, on: parsed.hash)
@@ -725,10 +724,10 @@ extension RedisConnection {
     {
         guard pendingCommand != nil, var command = pendingCommand.take() else { return true }
         if queue.mode != .on { queue.beginSuppressing() }
-        let outer = node.context.enter(submittingSpan)
+        let outer = node.enter(submittingSpan)
         let isFullySent = begin(
             &command, parser.heldArguments(in: input), node: node, output: output)
-        node.context.enter(outer)
+        node.enter(outer)
         queue.endSuppressing()
         guard isFullySent else {
             pendingCommand = command
@@ -754,11 +753,11 @@ extension RedisConnection {
             gate.caller.isAuthenticated, rule: "U1", "client \(id) sends requests without a login")
         if !holdsChunkedReads, case .readCommand = pendingCommand.format {
             holdsChunkedReads = true
-            node.context.replies.holdChunkedReads(of: self.id)
+            node.holdChunkedReads(of: self.id)
         }
         var hashed = 0..<0
         let mustYield =
-            node.context.slice.isOver && !pendingCommand.isDeferred
+            node.isSliceOver && !pendingCommand.isDeferred
             && !isQuick(pendingCommand, arguments, node)
             || node.pubSub.isBacklogged && mayPublish(pendingCommand)
         while pendingCommand.sentCount < pendingCommand.requestCount {
@@ -786,18 +785,17 @@ extension RedisConnection {
             if pendingCommand.isBarrier { queue.setBarrier(at: id.number) }
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
-            if node.replica.store.hasLargeRecords,
+            if node.hasLargeRecords,
                 case .readCommand(let read, let key) = pendingCommand.format,
                 read.stringAccess == .value || read.definition?.traits.contains(.fast) != true
             {
-                let length = node.replica.valueLength(of: key, Partition(of: key))
-                node.context.slice.charge(bytes: length)
+                node.chargeSlice(forValueOf: key)
             }
             if case .get = pendingCommand.requestKind,
                 case .readCommand(let read, let key) = pendingCommand.format,
                 let definition = read.definition
             {
-                pushOrder.add(id.number, definition, on: node.replica.store.hash(of: key))
+                pushOrder.add(id.number, definition, on: node.hash(of: key))
             }
             if pendingCommand.isRead, !state.cachesReply, state.watched == nil,
                 beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: node)
@@ -853,7 +851,7 @@ extension RedisConnection {
         case .delete:
             request = .delete(key(index + 1), state.writeLevel)
             pushOrder.add(
-                id.number, Self.deleteCommand, on: node.replica.store.hash(of: key(index + 1)))
+                id.number, Self.deleteCommand, on: node.hash(of: key(index + 1)))
             size = node.expectedBytes(arguments[index + 1])
         case .set(let options):
             let value = Array(arguments[options.valueIndex])
@@ -866,8 +864,8 @@ extension RedisConnection {
         case .atomic(let atomic):
             let key = GrepvineKey(Array(arguments[1]))
             request = .atomic(key, atomic)
-            let work = node.replica.workSize(of: atomic, on: key)
-            if work > 0 { node.context.replies.sessionsWithoutDeadlines.insert(self.id) }
+            let work = node.workSize(of: atomic, on: key)
+            if work > 0 { node.liftWriteDeadlines(of: self.id) }
             size = max(atomic.size, node.expectedReplySize(of: atomic, on: key))
             // A command that is queued behind others on its key is batched with them, so the stored
             // value is counted only once.
@@ -875,7 +873,7 @@ extension RedisConnection {
                 size = max(size, work, node.expectedBytes(arguments[1]))
             }
             guard let definition = atomic.definition else { break }
-            let hash = node.replica.store.hash(of: key)
+            let hash = node.hash(of: key)
             let end = definition.wakesClients ? awaitedEnd(ofPush: definition, to: hash) : nil
             pushOrder.add(id.number, definition, on: hash)
             isPush = definition.isPush
@@ -922,7 +920,7 @@ extension RedisConnection {
     ) -> Bool {
         switch command.requestKind {
         case .atomic(let atomic):
-            return !node.replica.mayBeSlow(atomic, on: GrepvineKey(Array(arguments[1])))
+            return !node.mayBeSlow(atomic, on: GrepvineKey(Array(arguments[1])))
         case .set(let options): return arguments[options.valueIndex].count <= TimeSlice.quickSize
         case .get where command.requestCount == 1:
             return node.expectedBytes(arguments[1]) <= TimeSlice.quickSize
@@ -931,7 +929,7 @@ extension RedisConnection {
     }
 
     private func writesAtLocalQuorum(_ node: Node) -> Bool {
-        state.writeLevel ?? node.context.configuration.writeConsistency == .localQuorum
+        state.writeLevel ?? node.configuration.writeConsistency == .localQuorum
     }
 
     /// Makes an atomic command at LOCAL_QUORUM visible to the connection's next read (rule R4).
@@ -939,7 +937,7 @@ extension RedisConnection {
         guard writesAtLocalQuorum(node), case .atomic(let key, let command) = request,
             command.mayWrite
         else { return }
-        node.context.waitForZone(of: key, beforeReplyingTo: id)
+        node.waitForZone(of: key, beforeReplyingTo: id)
     }
 
     /// Returns the transaction with the client's rights, its level and its tracking of keys.
@@ -992,11 +990,11 @@ extension RedisConnection {
         let request = RequestID(session: id, number: number)
         let holder = MemoryHolder(.listings, request)
         guard collector.isWaiting || collector.needsNextPage(after: page) else {
-            node.context.budget.release(holder)
+            node.releaseMemory(of: holder)
             if case .listing(let selection) = collector.goal, var transaction = transactions[number]
             {
                 guard !collector.isFull else {
-                    node.context.reply(.failure(KeyCollector.replyTooLarge), to: request)
+                    node.reply(.failure(KeyCollector.replyTooLarge), to: request)
                     return true
                 }
                 transaction.listings[selection] = KeyListing(
@@ -1008,7 +1006,7 @@ extension RedisConnection {
             page.keys = collector.keys
             if case .randomKey = collector.goal, !page.keys.isEmpty {
                 let position =
-                    node.keyspaceQueries.randomNumber(node.context) % UInt64(page.keys.count)
+                    node.randomNumber() % UInt64(page.keys.count)
                 page.keys = [page.keys[Int(position)]]
             }
             page.count =
@@ -1016,9 +1014,8 @@ extension RedisConnection {
             return false
         }
         // The end of a wait arrives as an empty page.
-        collector.isWaiting = !node.context.reserve(
-            collector.footprint, for: holder,
-            then: .effect(.keys(KeyspaceQueryResult(cursor: page.cursor), request)))
+        collector.isWaiting = !node.reserveListing(
+            collector.footprint, cursor: page.cursor, request)
         keyCollectors[number] = collector
         if !collector.isWaiting { requestPage(for: collector, from: page.cursor, request, node) }
         return true
@@ -1067,7 +1064,7 @@ extension RedisConnection {
         if let summary = batch.summary {
             grepBytes -= grep.size
             grep.finish(summary, capacity: Self.maxGrepBytes - grepBytes, now: node.now.instant) {
-                node.greps.cursor(at: $0, of: grep.query, node.context)
+                node.grepCursor(at: $0, of: grep.query)
             }
             grepBytes += grep.size
             let end = Response.hits(GrepBatch(stream: 0, hits: []))
@@ -1130,7 +1127,7 @@ extension RedisConnection {
     /// that any command may follow.
     private func startDeferredCommands(node: Node, output: borrowing IOBuffer) -> Bool {
         while !isClosing, !output.isBacklogged, deferred.isReady(queue) {
-            guard node.canAcceptRequests, !node.pubSub.isBacklogged, !node.context.slice.isOver
+            guard node.canAcceptRequests, !node.pubSub.isBacklogged, !node.isSliceOver
             else {
                 isThrottled = true
                 return false
@@ -1138,11 +1135,11 @@ extension RedisConnection {
             invariant(gate.caller.isAuthenticated, rule: "U2", "client \(id) outlives its account")
             let (number, work) = deferred.start()
             let request = RequestID(session: id, number: number)
-            let outer = node.context.enter(node.context.spans.span(of: request))
-            defer { node.context.enter(outer) }
+            let outer = node.enter(node.span(of: request))
+            defer { node.enter(outer) }
             switch work {
             case .publish(let channel, let payload):
-                node.pubSub.publish(payload, to: channel, request, node.context)
+                node.publish(payload, to: channel, request)
                 if deferred.isEmpty { return true }
             case .push(let key, _, let command, _):
                 var push = Request.atomic(key, command)
@@ -1173,7 +1170,7 @@ extension RedisConnection {
         }
         transactions[number] = nil
         for (number, response) in deferred.finish(with: response) {
-            node.context.replies.forgetLostAttempt(of: RequestID(session: id, number: number))
+            node.forgetLostAttempt(of: RequestID(session: id, number: number))
             if finishExec(response, number, node: node, output: &output) { continue }
             _ = queue.receive(.response(response), size: response.valueBytes, number)
         }
@@ -1221,11 +1218,11 @@ extension RedisConnection {
             command.waitsForEarlierCommands = true
             return
         }
-        let hash = node.replica.store.hash(of: GrepvineKey(Array(arguments[1])))
+        let hash = node.hash(of: GrepvineKey(Array(arguments[1])))
         guard deferred.groupsWrites || !isPush && deferred.hasPush(to: hash) else { return }
         guard isWrite, mayDefer,
             deferred.groupsWrites || parser.commands.count == CommandParser.capacity,
-            state.writeLevel ?? node.context.configuration.writeConsistency == .quorum
+            state.writeLevel ?? node.configuration.writeConsistency == .quorum
         else {
             command.waitsForEarlierCommands = true
             return
@@ -1251,7 +1248,7 @@ extension RedisConnection {
         if command.isDeferred { return true }
         // The search below is linear.
         guard command.isRead, command.requestCount == 1, snapshots.count <= 16 else { return false }
-        let hash = node.replica.store.hash(of: GrepvineKey(Array(arguments[1])))
+        let hash = node.hash(of: GrepvineKey(Array(arguments[1])))
         return !snapshots.contains { $0.mayInclude(hash) }
     }
 
@@ -1259,9 +1256,9 @@ extension RedisConnection {
     private func beginSnapshot(_ arguments: RESPArguments, _ node: Node) -> Range<Int> {
         // A single node answers all reads at once, unless `interruptSnapshot` is called.
         guard
-            !node.context.isSoleOwner || !snapshots.isEmpty || state.cachesReply
-                || state.watched != nil || node.replica.store.hasLargeRecords
-                || !node.context.limits.allowsFastPath
+            !node.isSoleOwner || !snapshots.isEmpty || state.cachesReply
+                || state.watched != nil || node.hasLargeRecords
+                || !node.limits.allowsFastPath
         else { return 0..<0 }
         let reads = 0..<arguments.count - 1
         hashKeys(reads, of: arguments, node)
@@ -1366,7 +1363,7 @@ extension RedisConnection {
         case .failure:
             pendingCommand?.recordFailure(number)
             if keyCollectors.removeValue(forKey: number) != nil {
-                node.context.budget.release(MemoryHolder(.listings, session: id, number: number))
+                node.releaseMemory(of: MemoryHolder(.listings, session: id, number: number))
             }
         default: break
         }
@@ -1602,7 +1599,7 @@ extension RedisConnection {
     {
         if case .watch = queue[0].format { recordWatchedVersions(count) }
         guard let failure = queue.combine(count, of: total, into: &output) else { return true }
-        node.context.warn(
+        node.warn(
             "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
         pendingCommand = nil
         isClosing = true

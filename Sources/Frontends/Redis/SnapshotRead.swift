@@ -30,14 +30,14 @@ struct SnapshotRead {
     ) {
         self.firstNumber = firstNumber
         self.block = block
-        epoch = node.context.epoch
+        epoch = node.epoch
         foreignResults = node.reads.foreignResults
-        guard let hashes, hashes.allSatisfy({ node.context.isOwner(of: $0.hash.partition) }) else {
+        guard let hashes, hashes.allSatisfy({ node.isOwner(of: $0.hash.partition) }) else {
             return
         }
-        hashes.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
+        node.prefetch(hashes)
         keys = hashes.indices.map {
-            (hashes[$0].hash, node.replica.store.find(arguments[$0 + 1], hashes[$0].hash)?.version)
+            (hashes[$0].hash, node.localVersion(of: arguments[$0 + 1], hashes[$0].hash))
         }
     }
 
@@ -45,12 +45,12 @@ struct SnapshotRead {
 
     /// Whether the results, all of which have arrived, belong together.
     func isConfirmed(_ node: Node) -> Bool {
-        guard let keys, case .command(let command) = block.body, epoch == node.context.epoch,
+        guard let keys, case .command(let command) = block.body, epoch == node.epoch,
             foreignResults == node.reads.foreignResults
         else { return false }
         return keys.indices.allSatisfy { index in
             command[index + 1].withUnsafeBytes {
-                node.replica.store.find($0, keys[index].hash)?.version == keys[index].version
+                node.localVersion(of: $0, keys[index].hash) == keys[index].version
             }
         }
     }

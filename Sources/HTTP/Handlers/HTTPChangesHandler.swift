@@ -134,7 +134,7 @@ struct HTTPChangesHandler: HTTPHandler {
                 chunk.removeAll()
                 encoder.append(to: &chunk, upTo: HTTPGrepHandler.chunkSize)
                 if !chunk.isEmpty { call.write(UnsafeRawBufferPointer(chunk.readable), &output) }
-                if encoder.hasMore, call.context.slice.isOver { return call.yield() }
+                if encoder.hasMore, call.node.isSliceOver { return call.yield() }
             }
         }
         if !encoder.hasMore {

@@ -68,7 +68,7 @@ struct HTTPGrepHandler: HTTPHandler {
             chunk.removeAll()
             encoder.append(to: &chunk, upTo: Self.chunkSize)
             call.write(UnsafeRawBufferPointer(chunk.readable), &output)
-            if encoder.hasMore, call.context.slice.isOver { return call.yield() }
+            if encoder.hasMore, call.node.isSliceOver { return call.yield() }
         }
         self.stream = nil
         guard !encoder.isFinished else { return call.endStream(&output) }

@@ -39,7 +39,7 @@ struct HTTPIngestHandler: HTTPHandler {
         let syntax = try DocumentSplitter.Syntax(parametersOf: call)
         template = try IngestBatch(parametersOf: call, syntax)
         splitter = DocumentSplitter(
-            maxDocumentSize: call.context.limits.maxValueSize, syntax: syntax)
+            maxDocumentSize: call.node.limits.maxValueSize, syntax: syntax)
         idempotent = try IdempotentIngest(call, template, syntax)
         if case .table = syntax { writesEarly = call.request.framing == .chunked }
         template.scope = call.caller.ingestScope
@@ -58,8 +58,8 @@ struct HTTPIngestHandler: HTTPHandler {
     }
 
     mutating func start(_ call: inout HTTPCall, _ output: inout IOBuffer) throws(HTTPProblem) {
-        if let failure = call.node.ingest.admitRequest(call.context) { throw HTTPProblem(failure) }
-        let settings = call.context.configuration.ingest
+        if let failure = call.node.admitIngestRequest() { throw HTTPProblem(failure) }
+        let settings = call.node.configuration.ingest
         call.bodyLimit = settings.maxBodySize
         if idempotent != nil { call.bodyLimit = min(call.bodyLimit, settings.maxIdempotentSize) }
     }
@@ -167,9 +167,8 @@ struct HTTPIngestHandler: HTTPHandler {
         let isStream = call.request.framing == .chunked
         let size = splitter.heldBytes + count * template.prefix.count
         do throws(GrepvineError) {
-            isHolding = try call.node.ingest.mustHold(
-                size: size, count: count, reserved: call.bodyBytes, isStream: isStream,
-                call.context, call.node.replica)
+            isHolding = try call.node.mustHoldIngest(
+                size: size, count: count, reserved: call.bodyBytes, isStream: isStream)
         } catch {
             throw HTTPProblem.retryLater(error)
         }
@@ -183,13 +182,13 @@ struct HTTPIngestHandler: HTTPHandler {
             let next = splitter.nextBatch()
         {
             result.add(next.rejections)
-            call.context.metrics.ingest.rejectedDocuments += UInt64(next.rejections.rejected)
+            call.node.metrics.ingest.rejectedDocuments += UInt64(next.rejections.rejected)
             guard !next.documents.isEmpty else { continue }
             var batch = template
             batch.documents = next.documents
             if case .generated = batch.keys {
                 batch.keys = .generated(
-                    stem: idempotent?.stem ?? call.node.ingest.nextKeyStem(call.context))
+                    stem: idempotent?.stem ?? call.node.nextIngestKeyStem())
             }
             let number = call.submit(.ingest(batch))
             inFlight[number] = (next.documents.size, next.documents.count)
@@ -209,10 +208,10 @@ struct HTTPIngestHandler: HTTPHandler {
     private func logRejections(_ call: HTTPCall) {
         guard let first = result.errors.first else { return }
         if result.errors.contains(where: { $0.code == IngestError.permissionDenied }) {
-            call.node.access.record(
-                .key(template.prefix), of: call.caller, in: "toplevel", call.context)
+            call.node.record(
+                .key(template.prefix), of: call.caller, in: "toplevel")
         }
-        call.context.warn(
+        call.node.warn(
             "ingest-rejected",
             [
                 "request_id": .text(call.id), "stored": .count(result.stored),

@@ -84,7 +84,7 @@ struct IdempotentIngest {
     /// Creates the record, after the whole body has arrived.
     mutating func claim(_ call: inout HTTPCall) {
         if !partialBlock.isEmpty { closeBlock() }
-        record.stem = call.node.ingest.nextKeyStem(tag: Array(identity.prefix(8)), call.context)
+        record.stem = call.node.nextIngestKeyStem(tag: Array(identity.prefix(8)))
         phase = .claiming
         claims += 1
         writeRecord(ifVersion: nil, &call)
@@ -152,7 +152,7 @@ struct IdempotentIngest {
     }
 
     private func writeRecord(ifVersion version: GrepvineVersion?, _ call: inout HTTPCall) {
-        let ttl = call.context.configuration.ingest.idempotencyWindow
+        let ttl = call.node.configuration.ingest.idempotencyWindow
         call.submit(
             .systemRecord(.write(name: name, value: record.encoded, ifVersion: version, ttl: ttl)))
     }

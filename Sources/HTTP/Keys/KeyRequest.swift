@@ -34,7 +34,7 @@ struct KeyRequest {
 
     /// Returns the header that reports unreachable replicas, if there are any.
     func missingReplicas(_ node: Node) -> [HTTPHeader] {
-        let missing = owners(node).count { !node.context.isReachable($0) }
+        let missing = owners(node).count { !node.isReachable($0) }
         guard missing > 0 else { return [] }
         return [HTTPHeader(Self.missingHeader, "\(missing)")]
     }

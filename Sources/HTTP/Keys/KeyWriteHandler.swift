@@ -41,7 +41,7 @@ struct KeyWriteHandler: HTTPHandler {
             throw .badRequest("a quorum decides a conditional write or patch, so it cannot use ALL")
         }
         guard !isDelete else { return }
-        call.bodyLimit = call.context.limits.maxValueSize
+        call.bodyLimit = call.node.limits.maxValueSize
         guard !isPatch else { return try Self.checkPatch(call.request) }
         guard call.request.header("content-range") == nil else {
             throw .badRequest("a PUT replaces the whole value, so it cannot have a Content-Range")
@@ -74,7 +74,7 @@ struct KeyWriteHandler: HTTPHandler {
     {
         // The node may have joined the cluster, and received its rules, since the request began.
         let key = request.key
-        let rules = call.context.prefixRules
+        let rules = call.node.prefixRules
         let plan = DocumentPlan(
             type: requestedType, expiration: requestedExpiration,
             inheritedType: old?.contentType ?? .bytes, isEdit: isEdit,
@@ -88,7 +88,7 @@ struct KeyWriteHandler: HTTPHandler {
         } catch {
             throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
         }
-        if let failure = call.context.sizeFailure(ofValue: value.count) {
+        if let failure = call.node.sizeFailure(ofValue: value.count) {
             throw HTTPProblem(failure)
         }
         expiration = plan.expiration

@@ -76,7 +76,7 @@ struct HTTPMCPHandler: HTTPHandler {
             }
         case .reply(let reply):
             if let tool, let outcome = tool.outcome {
-                call.context.metrics.mcp.count(tool.tool.name, outcome)
+                call.node.metrics.mcp.count(tool.tool.name, outcome)
             }
             Self.respond(reply, &call, &output)
         }

@@ -102,7 +102,7 @@ private struct ReportHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var response = response
-        call.context.useClientAddresses(in: &response)
+        call.node.useClientAddresses(in: &response)
         switch response {
         case .topologyReport(let report):
             call.respond(json: TopologyFormatter(report).json(listsOwners: listsOwners), &output)
@@ -128,7 +128,7 @@ private struct StatusHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var response = response
-        call.context.useClientAddresses(in: &response)
+        call.node.useClientAddresses(in: &response)
         switch (response, waiting.removeValue(forKey: number)) {
         case (.members(let statuses), nil):
             guard let topology = call.node.topology else {

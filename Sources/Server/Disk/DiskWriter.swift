@@ -292,12 +292,12 @@ final class DiskWriter {
         case .synced(let time):
             wal.recordSync(time)
             if time > Self.slowSyncThreshold {
-                node.context.warn("disk-slow", ["sync": .duration(time)])
+                node.warn("disk-slow", ["sync": .duration(time)])
             }
         case .listSynced: break
         case .stateWritten:
             settings.durable = settings.committing
-            node.context.metrics.stateWrites = stateFile.writes
+            node.metrics.stateWrites = stateFile.writes
         case .keyringWritten(let failure):
             guard let reason = failure?.description else { return }
             events.append(.log(LogEvent(.error, "keyring-write-failed", ["reason": .text(reason)])))
@@ -317,7 +317,7 @@ final class DiskWriter {
     private func postponeCheckpoint(
         after error: DataDirectoryError, isComplete: Bool, _ node: Node, now: Instant
     ) {
-        node.context.warn("checkpoint-postponed", ["reason": .text(error.description)])
+        node.warn("checkpoint-postponed", ["reason": .text(error.description)])
         wal.endCheckpoint(isWritten: false, now: now)
         guard !isComplete, wal.newFiles.isValid else { return }
         wal.newFiles.invalidate()

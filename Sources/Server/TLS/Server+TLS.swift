@@ -103,9 +103,9 @@ extension GrepvineServer {
     }
 
     func recordTLSFailure(of session: ServerSession, _ reason: String) {
-        node.context.metrics.tls?.failures += 1
+        node.metrics.tls?.failures += 1
         // Separate names, so that the rate limit never hides a broken link behind noisy clients.
-        node.context.warn(
+        node.warn(
             session.link == nil ? "tls-failed" : "tls-to-peer-failed",
             ["address": .text(session.connection.peer.description), "reason": .text(reason)])
     }
@@ -113,7 +113,7 @@ extension GrepvineServer {
     /// Reloads the certificates if their files have changed. Open connections are not affected.
     func refreshCertificates() {
         guard certificates != nil else { return }
-        var metrics = node.context.metrics.tls ?? TLSMetrics()
+        var metrics = node.metrics.tls ?? TLSMetrics()
         do throws(TLSError) {
             if try certificates?.reloadIfChanged() == true {
                 logEvent(.info, "certificates-reloaded")
@@ -121,12 +121,12 @@ extension GrepvineServer {
             metrics.areFilesUsable = true
         } catch {
             metrics.areFilesUsable = false
-            node.context.warn(
+            node.warn(
                 "certificates-not-reloaded",
                 ["reason": .of(error), "hint": "the previous certificates stay in use"])
         }
         metrics.expiry = certificates?.expiry ?? 0
-        node.context.metrics.tls = metrics
+        node.metrics.tls = metrics
     }
 
     /// Warns at startup about settings that leave the node open.

@@ -36,8 +36,8 @@ enum ClientSubcommands {
         case ("CACHING", 3): return TrackingSubcommands.setCaching(client, arguments)
         case ("NO-TOUCH", 3):
             switch String(argument: arguments[2]).uppercasedKeyword {
-            case "ON": node.context.noTouchSessions.insert(client.id)
-            case "OFF": node.context.noTouchSessions.remove(client.id)
+            case "ON": node.setNoTouch(true, for: client.id)
+            case "OFF": node.setNoTouch(false, for: client.id)
             default: throw .syntax
             }
             return .ok
@@ -109,7 +109,7 @@ enum ClientSubcommands {
         _ client: RedisConnection, _ filter: ClientFilter, _ node: Node
     ) -> CommandReply? {
         let number = client.reserveReply(.commandReply)
-        node.context.perform(.listClients(filter, number))
+        node.listClients(filter, number)
         return nil
     }
 
@@ -126,7 +126,7 @@ enum ClientSubcommands {
                 killing: arguments, by: client.id, users: client.commandStats.users)
         }
         let number = client.reserveReply(arguments.count == 3 ? .clientKill : .commandReply)
-        node.context.perform(.disconnect(filter, number))
+        node.disconnectClients(filter, number)
         return nil
     }
 }

@@ -55,7 +55,7 @@ enum ClusterCommands {
     static func redirection(
         _ spec: RESPCommandSpec, _ arguments: RESPArguments, isQueued: Bool = false, _ node: Node
     ) -> String? {
-        guard node.context.configuration.respMode == .cluster, node.context.topology != nil
+        guard node.configuration.respMode == .cluster, node.topology != nil
         else { return nil }
         let hasFixedKeys = spec.keys.first > 0
         let positions =
@@ -68,7 +68,7 @@ enum ClusterCommands {
             // Commands such as EVAL and XREAD have no single master then, so any node runs them.
             return hasFixedKeys ? "CROSSSLOT Keys in request don't hash to the same slot" : nil
         }
-        return isQueued ? nil : node.context.redirection(for: slot, node.replica)
+        return isQueued ? nil : node.redirection(for: slot)
     }
 
     /// The subcommands that describe the nodes and their slots. A client that gets an answer to one
@@ -114,7 +114,7 @@ enum ClusterCommands {
         case ("SLOTS", 2), ("SHARDS", 2):
             let view = RedisClusterView(node, reachedAt: client.localAddress?.host)
             let describe = subcommand == "SLOTS" ? slots : shards
-            client.reply(.array(describe(view, node.context.topology?.members ?? [])), &output)
+            client.reply(.array(describe(view, node.topology?.members ?? [])), &output)
         case ("REPLICAS", 3), ("SLAVES", 3): client.reply(.array([]), &output)
         case ("HELP", 2): client.reply(.help("CLUSTER", help), &output)
         default: client.reply(.unknownSubcommand(subcommand, of: "CLUSTER"), &output)
@@ -139,11 +139,9 @@ enum ClusterCommands {
         in slot: Slot, of database: Int, within scope: KeyScope?, limit: Int, _ node: Node
     ) -> [[UInt8]] {
         var keys: [[UInt8]] = []
-        guard limit > 0, node.context.reportsKeys(in: slot.partition, node.replica) else {
-            return keys
-        }
+        guard limit > 0 else { return keys }
         let now = node.now.wall
-        _ = node.replica.store.scan(in: slot.partition) { record in
+        node.scanReportedRecords(in: slot.partition) { record in
             guard record.isLive(at: now), !record.contentType.isHidden,
                 Slot(of: record.key.bytes) == slot, keys.count < limit,
                 scope?.contains(record.key.bytes) ?? true,
@@ -190,23 +188,4 @@ enum ClusterCommands {
 extension NodeID {
     /// The node ID padded to the 40 hex digits that Redis clients expect.
     var redisID: String { description + "00000000" }
-}
-
-extension NodeContext {
-    /// Whether INFO and CLUSTER report a partition's keys as this node's. In cluster mode only the
-    /// master does so, because clients add up the replies of all nodes.
-    func reportsKeys(in partition: Partition, _ replica: LocalReplica) -> Bool {
-        guard replica.partitions.lease.isHeld else { return false }
-        guard configuration.respMode == .cluster else {
-            return isEstablishedOwner(of: partition)
-        }
-        return master(of: partition, replica) == id
-    }
-
-    /// Returns true if requests for `partition` get a MOVED redirection.
-    @inline(__always)
-    func redirects(_ partition: Partition, _ replica: LocalReplica) -> Bool {
-        guard configuration.respMode == .cluster else { return false }
-        return redirectionTarget(for: partition, replica) != nil
-    }
 }

@@ -28,22 +28,22 @@ enum ConfigSubcommands {
     )] {
         [
             ("appendonly", "no"), ("bind", ""),
-            ("cluster-enabled", node.context.configuration.respMode == .cluster ? "yes" : "no"),
+            ("cluster-enabled", node.configuration.respMode == .cluster ? "yes" : "no"),
             ("databases", String(DatabaseKeyPrefix.count)), ("dir", ""),
             ("latency-monitor-threshold", String(client.commandStats.settings.latencyThreshold)),
-            ("maxclients", String(node.context.metrics.process.clientLimit)),
-            ("maxmemory", String(node.context.configuration.limits.maxMemory ?? 0)),
-            (policySetting, node.context.configuration.limits.eviction.rawValue),
+            ("maxclients", String(node.metrics.process.clientLimit)),
+            ("maxmemory", String(node.configuration.limits.maxMemory ?? 0)),
+            (policySetting, node.configuration.limits.eviction.rawValue),
             (keyspaceEventsSetting, "AKE"),
-            ("port", String(node.context.configuration.respPort)),
-            ("proto-max-bulk-len", String(node.context.limits.maxValueSize)),
+            ("port", String(node.configuration.respPort)),
+            ("proto-max-bulk-len", String(node.limits.maxValueSize)),
             ("replica-read-only", "yes"), ("requirepass", ""), ("save", ""),
             ("slave-read-only", "yes"),
             ("slowlog-log-slower-than", String(client.commandStats.settings.slowlogThreshold)),
             ("slowlog-max-len", String(client.commandStats.settings.slowlogMaxLength)),
             ("tcp-keepalive", "0"),
             ("timeout", "0"),
-            ("value-compression", node.context.configuration.limits.valueCompression.rawValue),
+            ("value-compression", node.configuration.limits.valueCompression.rawValue),
         ]
     }
 
@@ -84,7 +84,7 @@ enum ConfigSubcommands {
         }
         var updated = client.commandStats.settings
         var changesNode = false
-        var eviction = node.context.limits.eviction
+        var eviction = node.limits.eviction
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let name = String(argument: arguments[index]).lowercasedKeyword
             let text = String(argument: arguments[index + 1])
@@ -126,7 +126,7 @@ enum ConfigSubcommands {
             default: updated.latencyThreshold = value
             }
         }
-        guard eviction != node.context.limits.eviction else {
+        guard eviction != node.limits.eviction else {
             client.commandStats.configure(updated)
             return .ok
         }
@@ -135,20 +135,15 @@ enum ConfigSubcommands {
             return reject(policySetting, "a cluster setting must be changed in a separate command")
         }
         // A Redis user expects evictions at the memory limit, but not the loss of data on disk.
-        if eviction == .s3fifo, hasSpilledValues(node) {
+        if eviction == .s3fifo, node.hasSpilledValuesInCluster {
             return reject(
                 policySetting,
                 "eviction would delete all values that were spilled to disk; to confirm, run:"
                     + " grepvine config set eviction s3fifo")
         }
         let request = Request.topologyChange(.set(name: "eviction", value: eviction.rawValue))
-        if let action = request.auditedAction { node.context.audit(action, by: client.caller) }
+        if let action = request.auditedAction { node.audit(action, by: client.caller) }
         client.submit(request, client.reserveReply(.ok, isBarrier: true), node: node)
         return nil
-    }
-
-    private static func hasSpilledValues(_ node: Node) -> Bool {
-        if node.replica.store.hasColdValues { return true }
-        return SettingsComparison(node.context)?.othersHaveSpilledValues == true
     }
 }

@@ -69,7 +69,7 @@ enum ConnectionCommands {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         node.stopTracking(client.id)
-        node.context.noTouchSessions.remove(client.id)
+        node.setNoTouch(false, for: client.id)
         client.commandStats.forget(client.id)
         client.openCaller(node: node)
         client.queue.setMode(.on)
@@ -125,8 +125,8 @@ enum ConnectionCommands {
     /// levels.
     private static let consistency = replying { client, arguments, node in
         if arguments.count == 1 {
-            let read = client.state.readLevel ?? node.context.configuration.readConsistency
-            let write = client.state.writeLevel ?? node.context.configuration.writeConsistency
+            let read = client.state.readLevel ?? node.configuration.readConsistency
+            let write = client.state.writeLevel ?? node.configuration.writeConsistency
             return .fields(["read": .text(read.rawValue), "write": .text(write.rawValue)])
         }
         let target =

@@ -28,7 +28,7 @@ enum DataCommands {
             submitting {
                 let deletes = PendingCommand(.delete, .existingCount, requestCount: $1.count - 1)
                 // Any key of a cache may vanish, so no client can rely on their going together.
-                let isCache = $2.context.limits.eviction == .s3fifo && !$2.context.isSoleOwner
+                let isCache = $2.limits.eviction == .s3fifo && !$2.isSoleOwner
                 return isCache ? deletes : writeKeys($0, deletes, $1, $2)
             }
         case .bitField: submitting { client, arguments, _ in bitField(client, arguments) }
@@ -53,25 +53,24 @@ enum DataCommands {
         as command: AtomicCommand? = nil
     ) -> RESPCommandSpec.Handler {
         submitting { client, arguments, node in
-            let context = node.context
             let count = arguments.count - 1
             var reads = PendingCommand(reading: command, format(), requestCount: count)
-            let level = client.state.readLevel ?? context.configuration.readConsistency
-            guard count > 1, count <= context.limits.maxTransactionKeys,
+            let level = client.state.readLevel ?? node.configuration.readConsistency
+            guard count > 1, count <= node.limits.maxTransactionKeys,
                 level == .quorum || level == .all
             else { return reads }
             var size = 0
-            if count > SnapshotRead.maxKeys || node.replica.store.hasLargeRecords {
+            if count > SnapshotRead.maxKeys || node.hasLargeRecords {
                 for name in arguments.dropFirst() {
                     let key = GrepvineKey(Array(name))
-                    size += node.replica.valueLength(of: key, Partition(of: key))
+                    size += node.valueLength(of: key)
                 }
             }
-            guard size <= context.limits.maxReplySize / 2 else { return reads }
+            guard size <= node.limits.maxReplySize / 2 else { return reads }
             guard count <= SnapshotRead.maxKeys, size <= client.queue.maxBytes,
-                context.isSoleOwner
+                node.isSoleOwner
                     || arguments.dropFirst().allSatisfy({
-                        context.isOwner(of: Slot(of: $0.bytes).partition)
+                        node.isOwner(of: Slot(of: $0.bytes).partition)
                     })
             else { return PendingCommand(Transaction(.command(ArgumentVector(arguments)))) }
             reads.isSnapshot = true
@@ -137,7 +136,7 @@ enum DataCommands {
         }
         guard repeats > maxRepeats else { return false }
         let key = GrepvineKey(Array(arguments[1]))
-        let length = node.replica.valueLength(of: key, Partition(of: key))
+        let length = node.valueLength(of: key)
         let size = max(length, node.expectedBytes(arguments[1]))
         guard repeats * (size + 64) > ConnectionBudget.allowance else { return false }
         guard !isRandom else { return true }
@@ -166,12 +165,12 @@ enum DataCommands {
         _ client: RedisConnection, _ separate: PendingCommand, _ arguments: RESPArguments,
         _ node: Node
     ) -> PendingCommand {
-        let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
+        let level = client.state.writeLevel ?? node.configuration.writeConsistency
         guard separate.requestCount > 1,
-            separate.requestCount <= node.context.limits.maxTransactionKeys,
+            separate.requestCount <= node.limits.maxTransactionKeys,
             level != .one,
             arguments.size <= maxAtomicWriteSize,
-            !node.context.configuration.plantedBugs.contains(.separateWrites)
+            !node.configuration.plantedBugs.contains(.separateWrites)
         else { return separate }
         var transaction = Transaction(.command(ArgumentVector(arguments)))
         transaction.writeLevel = level == .all ? .all : .quorum

@@ -35,7 +35,7 @@ enum GrepCommands {
             var grep = try GrepRequestBuilder(command: arguments)
             try grep.restrict(toDatabase: client.state.database)
             if grep.query.consistency == nil, let level = client.state.readLevel,
-                level != node.context.configuration.readConsistency
+                level != node.configuration.readConsistency
             {
                 grep.query.consistency = GrepQuery.Consistency(reading: level)
             }

@@ -45,7 +45,7 @@ struct HelloOptions {
     func apply(to client: RedisConnection, _ node: Node) -> CommandReply {
         client.state.version = version
         client.state.name = name
-        let mode = node.context.configuration.respMode == .cluster ? "cluster" : "standalone"
+        let mode = node.configuration.respMode == .cluster ? "cluster" : "standalone"
         return .fields([
             "server": .text("redis"), "version": .text(ServerVersion.redisVersion),
             "proto": .count(Int(version.rawValue)), "id": .integer(Int64(clamping: client.id)),

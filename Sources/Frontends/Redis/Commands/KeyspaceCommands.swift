@@ -35,7 +35,7 @@ enum KeyspaceCommands {
     private static let randomKey = submitting { (client, arguments, node) throws(CommandFailure) in
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
         if node.store.liveKeys > 1000 {
-            keyScan.cursor = node.keyspaceQueries.randomCursor(node.context, node.replica)
+            keyScan.cursor = node.randomCursor()
             keyScan.limit = 16
         } else {
             keyScan.scansAll = true

@@ -52,7 +52,7 @@ enum PubSubCommands {
                 else {
                     return client.reply(error: "ERR too many subscriptions", &output)
                 }
-                node.pubSub.subscribe(client.id, to: kind, Array(name), node.context, node.replica)
+                node.subscribe(client.id, to: kind, Array(name))
                 client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
                 confirm(client, kind, "subscribe", Array(name), node, &output)
             }
@@ -136,7 +136,7 @@ enum PubSubCommands {
             format = .channels(client.rule(of: arguments))
         }
         let number = client.reserveReply(format)
-        node.pubSub.pollSubscribers(query, number, node.context)
+        node.pollSubscribers(query, number)
         return nil
     }
 }

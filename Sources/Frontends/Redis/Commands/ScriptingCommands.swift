@@ -33,7 +33,7 @@ enum ScriptingCommands {
                 if index == 1 { buffer.append(ArraySlice()) } else { buffer.append(argument) }
             }
             let call = buffer.last
-            guard node.context.scriptEngine != nil, call.scriptInputs != nil,
+            guard node.scriptEngine != nil, call.scriptInputs != nil,
                 let text = command.route == .script(byHash: true)
                     ? node.scripts[String(argument: arguments[1])]
                     : node.scripts.source(arguments[1])
@@ -49,7 +49,7 @@ enum ScriptingCommands {
     /// Returns the error for a call of a script that cannot run: the node has no engine, the number
     /// of keys is invalid or, failing that, the digest is unknown.
     static func error(forCall command: ArgumentVector, _ node: Node) -> String {
-        guard node.context.scriptEngine != nil else { return ScriptError.noEngine }
+        guard node.scriptEngine != nil else { return ScriptError.noEngine }
         guard let keys = Int64(decimal: command[2]), keys >= 0 else {
             return "ERR value is not an integer or out of range"
         }
@@ -81,7 +81,7 @@ enum ScriptingCommands {
         switch (subcommand, arguments.count) {
         case ("LOAD", 3):
             let text = Array(arguments[2])
-            guard let engine = node.context.scriptEngine else {
+            guard let engine = node.scriptEngine else {
                 return .error(ScriptError.noEngine)
             }
             if let message = engine.compileError(in: text) {

@@ -81,8 +81,8 @@ enum ServerCommands {
     /// Implements WAIT without blocking: an acknowledged write is already on as many replicas as
     /// its consistency level requires. At LOCAL_QUORUM that depends on the key, and may be one.
     private static let wait = replying { client, _, node in
-        let owners = node.context.topology?.ownersPerPartition ?? 1
-        let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
+        let owners = node.topology?.ownersPerPartition ?? 1
+        let level = client.state.writeLevel ?? node.configuration.writeConsistency
         let holders = level == .localQuorum ? 1 : level.repliesNeeded(of: owners)
         return .count(max(0, holders - 1))
     }

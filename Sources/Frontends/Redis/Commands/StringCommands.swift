@@ -47,8 +47,8 @@ enum StringCommands {
             throw .error("ERR wrong number of arguments for 'mset' command")
         }
         for position in stride(from: 1, to: arguments.count, by: 2) {
-            if let failure = node.context.failure(ofKey: Array(arguments[position]))
-                ?? node.context.sizeFailure(ofValue: arguments[position + 1].count)
+            if let failure = node.failure(ofKey: Array(arguments[position]))
+                ?? node.sizeFailure(ofValue: arguments[position + 1].count)
             {
                 throw .error(ErrorReply.text(for: failure))
             }

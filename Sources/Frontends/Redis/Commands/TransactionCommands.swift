@@ -46,7 +46,7 @@ enum TransactionCommands {
             )
         }
         let size = arguments.size + 16 * arguments.count
-        let limit = node.context.limits.maxCommandSize
+        let limit = node.limits.maxCommandSize
         guard (client.state.multiState?.bytes ?? 0) + size <= limit else {
             return rejectAndAbort(
                 client, "ERR transaction exceeds the limit of \(limit) bytes", &output)
