@@ -353,7 +353,7 @@ extension GrepvineServer {
         let rpc = RPCSession(id: nextSessionID(), address: "in-process")
         rpc.origin.certificate = certificates?.identity(named: certificateName)
         rpc.answered.frontend = .inProcess
-        let session = ServerSession(connection, id: rpc.id, rpc: rpc)
+        let session = ServerSession(connection, id: rpc.id, .rpc(rpc))
         session.inProcessID = id
         if register(session) { inProcessSessions[id] = session }
     }
@@ -382,7 +382,7 @@ extension GrepvineServer {
         let wall = node.advanceClock(time).wall
         let entry = node.readImmediately(key, level: level, atLeast: atLeast)
         if entry != nil {
-            lentReads.record(since: time.instant, in: &node.context.metrics.operations)
+            lentReads.record(since: time.instant, in: &node.metrics.operations)
         }
         // A read that finds a corrupt record starts a recovery.
         if !node.context.isDrained || node.nextWake < lentUntil { wakeup.signal() }

@@ -187,7 +187,7 @@ extension GrepvineServer {
             connection.setAckTimeout(to: PeerLink.tcpUserTimeout)
             certificates?.secure(connection, toNodeAt: links[id]?.address.host ?? "")
             let session = ServerSession(
-                connection, id: nextSessionID(), link: OutboundPeerSession(peer: id))
+                connection, id: nextSessionID(), .link(OutboundPeerSession(peer: id)))
             session.interest =
                 connection.isConnecting ? [.write, .edgeTriggered] : [.read, .edgeTriggered]
             links[id]?.session = session

@@ -15,7 +15,7 @@ extension GrepvineServer {
             guard let accepted = acceptNext(of: listener) else { return }
             let isRedis = listener === listeners.resp
             // The input also holds a pipeline whose client does not read yet.
-            let maxInput = max(node.context.limits.maxCommandSize, 64 << 20)
+            let maxInput = max(node.limits.maxCommandSize, 64 << 20)
             let connection = Connection(
                 accepted,
                 inputLimit: isRedis ? maxInput + 1 << 16 : FrameHeader.maxFrameSize * 2,
@@ -34,7 +34,7 @@ extension GrepvineServer {
         } catch {
             // Any other error belongs to one connection, which the kernel has dropped.
             if error.isShortage {
-                node.context.warn("accept-paused", ["reason": .of(error)])
+                node.warn("accept-paused", ["reason": .of(error)])
                 pauseAccepting()
             }
             return nil
@@ -65,7 +65,7 @@ extension GrepvineServer {
     /// Adds a session to the event loop. If the poller refuses it, closes it and returns false.
     func register(_ session: ServerSession) -> Bool {
         sessions[session.id] = session
-        node.context.metrics.connections += 1
+        node.metrics.connections += 1
         do throws(SocketError) {
             try poller.add(
                 session.connection.descriptor, token: session.id, interest: session.interest)
@@ -74,7 +74,7 @@ extension GrepvineServer {
             return false
         }
         countMemory(of: session)
-        node.context.metrics.openConnections = sessions.count
+        node.metrics.openConnections = sessions.count
         session.partialInput = session.isHandshaking ? (now.instant, 0) : nil
         return true
     }
@@ -112,19 +112,19 @@ extension GrepvineServer {
         let id = nextSessionID()
         let address = connection.peer.description
         if listener === listeners.rpc {
-            return ServerSession(connection, id: id, rpc: RPCSession(id: id, address: address))
+            return ServerSession(connection, id: id, .rpc(RPCSession(id: id, address: address)))
         }
         if listener === listeners.http {
             let http = HTTPSession(id: id)
             http.origin = ConnectionOrigin(address: address)
             http.hostCheck = hostCheck(for: listener)
-            return ServerSession(connection, id: id, http: http, acceptTime: now.instant)
+            return ServerSession(connection, id: id, .http(http), acceptTime: now.instant)
         }
         let resp = RedisConnection(
             id: id, address: address, limits: configuration.node.limits, commandStats: commandLog,
             now: now)
         resp.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
-        return ServerSession(connection, id: id, resp: resp)
+        return ServerSession(connection, id: id, .resp(resp))
     }
 
     /// The check of `Host` headers; nil if the node has TLS or listens beyond loopback.
@@ -220,7 +220,7 @@ extension GrepvineServer {
     func executeReadCommands() {
         guard !sessionsWithInput.isEmpty else { return }
         if prefetches.count > 1 {
-            prefetches.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
+            node.prefetch(prefetches)
         }
         prefetches.removeAll(keepingCapacity: true)
         for session in sessionsWithInput {
@@ -303,7 +303,7 @@ extension GrepvineServer {
         }
         if session.hasAnsweredRequests {
             session.recordAnsweredRequests(
-                in: &node.context.metrics.operations, durableEnd: durableEnd)
+                in: &node.metrics.operations, durableEnd: durableEnd)
         }
         countMemory(of: session)
         switch outcome {
@@ -365,7 +365,7 @@ extension GrepvineServer {
         lastRepliedSession = nil
         enlargedSockets.remove(session.id)
         if let id = session.inProcessID { inProcessSessions[id] = nil }
-        node.context.metrics.openConnections = sessions.count
+        node.metrics.openConnections = sessions.count
         // This fails only for a descriptor that the poller has refused.
         try? poller.remove(session.connection.descriptor)
         closedTraffic.received &+= session.connection.bytesReceived
@@ -380,13 +380,13 @@ extension GrepvineServer {
         } else {
             commandLog.forget(session.id)
             session.release(node: node)
-            session.recordAnsweredRequests(in: &node.context.metrics.operations)
+            session.recordAnsweredRequests(in: &node.metrics.operations)
             node.handle(.sessionClosed(session.id), at: now)
         }
     }
 
     func disconnectSlow(_ session: ServerSession, _ reason: String, mayReply: Bool = false) {
-        node.context.metrics.connectionsDisconnected += 1
+        node.metrics.connectionsDisconnected += 1
         logEvent(
             .warning, "slow-connection-closed",
             ["address": .text(session.connection.peer.description), "reason": .text(reason)])
@@ -478,21 +478,21 @@ extension GrepvineServer {
     /// Handles a connection that arrives above the client limit, using one of a few spare slots. A
     /// Redis client gets an error and is disconnected; RPC and HTTP clients are served.
     private func admitOverLimit(_ session: ServerSession) {
-        node.context.warn(
+        node.warn(
             "clients-at-limit",
             [
                 "limit": .count(clientLimit), "address": .text("\(session.connection.peer)"),
                 "hint": "raise --max-connections, or check for clients that leak connections",
             ])
         if session.frontend == .resp {
-            node.context.metrics.connectionsRejected += 1
+            node.metrics.connectionsRejected += 1
             session.connection.output.appendError("ERR max number of clients reached")
             session.isClosing = true
         }
         if let slots = overflowSessions[session.frontend], slots.count >= Self.overflowSlots,
             let oldest = slots.first.flatMap({ sessions[$0] })
         {
-            if session.frontend != .resp { node.context.metrics.connectionsRejected += 1 }
+            if session.frontend != .resp { node.metrics.connectionsRejected += 1 }
             closeSession(oldest)
         }
         session.isOverflow = true
@@ -531,14 +531,14 @@ extension GrepvineServer {
         metrics.operatingSystem = operatingSystem
         metrics.clientLimit = clientLimit
         metrics.longestTurn = turns.finishSecond()
-        metrics.requestsPerSecond = node.context.metrics.requests &- previousRequestCount
-        previousRequestCount = node.context.metrics.requests
+        metrics.requestsPerSecond = node.metrics.requests &- previousRequestCount
+        previousRequestCount = node.metrics.requests
         (metrics.bytesReceived, metrics.bytesSent) = closedTraffic
         for session in sessions.values {
             metrics.bytesReceived &+= session.connection.bytesReceived
             metrics.bytesSent &+= session.connection.bytesSent
         }
-        let before = node.context.metrics.process
+        let before = node.metrics.process
         metrics.receivedPerSecond = metrics.bytesReceived &- before.bytesReceived
         metrics.sentPerSecond = metrics.bytesSent &- before.bytesSent
         var usage = rusage()
@@ -549,18 +549,18 @@ extension GrepvineServer {
         metrics.userSeconds = usage.ru_utime.seconds
         metrics.openDescriptors = ProcessResources.openDescriptors()
         metrics.maxDescriptors = ProcessResources.maxDescriptors()
-        node.context.metrics.process = metrics
-        node.context.metrics.peerConnections = links.count + peerSessionCount
-        node.context.metrics.spanExport =
+        node.metrics.process = metrics
+        node.metrics.peerConnections = links.count + peerSessionCount
+        node.metrics.spanExport =
             (configuration.spanSink as? any MeteredSpanSink)?.metrics(of: configuration.node.name)
-        node.context.metrics.residentBytes = ProcessResources.residentBytes()
-        let store = node.replica.store.configuration
-        if store.spills, let limit = store.memoryLimit, node.context.metrics.residentBytes > limit {
+        node.metrics.residentBytes = ProcessResources.residentBytes()
+        let store = node.store.configuration
+        if store.spills, let limit = store.memoryLimit, node.metrics.residentBytes > limit {
             node.replica.store.dropColdPages()
         }
         // Freed heap memory stays resident, and the store's mapped segments cannot reuse it.
-        if let total = node.context.limits.maxTotalMemory,
-            node.context.metrics.residentBytes > total
+        if let total = node.limits.maxTotalMemory,
+            node.metrics.residentBytes > total
         {
             grepvine_trim_heap()
         }
@@ -645,7 +645,7 @@ extension GrepvineServer {
     /// Closes a connection, and returns the bytes that the budget then holds.
     private func evict(_ client: ClientEviction.Client) -> Int {
         if let session = sessions[client.session] {
-            node.context.metrics.evictedClients += 1
+            node.metrics.evictedClients += 1
             logEvent(
                 .warning, "client-evicted",
                 [
@@ -689,7 +689,7 @@ extension GrepvineServer {
         let deadline = session.loginDeadline ?? now.instant + timeout
         session.loginDeadline = deadline
         guard deadline <= now.instant else { return false }
-        node.context.metrics.access.loginTimeouts += 1
+        node.metrics.access.loginTimeouts += 1
         closeSession(session)
         return true
     }

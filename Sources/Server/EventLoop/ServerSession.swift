@@ -8,11 +8,14 @@ import GrepvineTransport
 
 /// One connection of the event loop: its socket, its protocol handler and its scheduling state.
 final class ServerSession {
-    /// The protocol handler. Exactly one of these four properties is non-nil.
-    private(set) var resp: RedisConnection?
-    private let rpc: RPCSession?
-    private let http: HTTPSession?
-    private(set) var link: OutboundPeerSession?
+    /// The state machine of a connection's protocol.
+    enum Handler {
+        case resp(RedisConnection)
+        case rpc(RPCSession)
+        case http(HTTPSession)
+        /// An outbound connection to a peer.
+        case link(OutboundPeerSession)
+    }
 
     /// The protocol of a connection. Outbound connections to peers count as `rpc`.
     enum Frontend: Hashable { case resp, rpc, http }
@@ -28,6 +31,7 @@ final class ServerSession {
     }
 
     let id: UInt64
+    private var handler: Handler
     let connection: Connection
     /// The events for which the socket is registered with the poller.
     var interest: PollInterest = [.read, .edgeTriggered]
@@ -84,25 +88,27 @@ final class ServerSession {
     /// When an HTTP connection was accepted.
     private var acceptTime: Instant?
 
-    init(
-        _ connection: Connection, id: UInt64, resp: RedisConnection? = nil, rpc: RPCSession? = nil,
-        http: HTTPSession? = nil, link: OutboundPeerSession? = nil, acceptTime: Instant? = nil
-    ) {
+    init(_ connection: Connection, id: UInt64, _ handler: Handler, acceptTime: Instant? = nil) {
         self.id = id
         self.connection = connection
         self.acceptTime = acceptTime
-        self.resp = resp
-        self.rpc = rpc
-        self.http = http
-        self.link = link
+        self.handler = handler
         budget = ConnectionBudget(session: id)
     }
 
+    var resp: RedisConnection? { if case .resp(let resp) = handler { resp } else { nil } }
+    private var rpc: RPCSession? { if case .rpc(let rpc) = handler { rpc } else { nil } }
+    private var http: HTTPSession? { if case .http(let http) = handler { http } else { nil } }
+    var link: OutboundPeerSession? { if case .link(let link) = handler { link } else { nil } }
+
     /// Tells the protocol handler who the client is. Call before the first input.
     func setOrigin(_ origin: ConnectionOrigin) {
-        resp?.origin = origin
-        rpc?.origin = origin
-        http?.origin = origin
+        switch handler {
+        case .resp(let resp): resp.origin = origin
+        case .rpc(let rpc): rpc.origin = origin
+        case .http(let http): http.origin = origin
+        case .link: break
+        }
     }
 
     /// Parses a Redis client's input ahead of execution and collects the keys to prefetch. Returns
@@ -114,27 +120,34 @@ final class ServerSession {
 
     /// Passes the buffered input to the protocol handler.
     func receive(node: Node) {
-        if drainState != nil, rpc != nil, !isPeer { return }
-        if resp != nil {
-            resp!.receive(&connection.input, node: node, output: &connection.output)
-            isClosing = isClosing || resp!.isClosing
-        } else if let rpc {
+        switch handler {
+        case .resp(let resp):
+            resp.receive(&connection.input, node: node, output: &connection.output)
+            isClosing = isClosing || resp.isClosing
+        case .rpc(let rpc):
+            guard drainState == nil || isPeer else { return }
             rpc.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || rpc.state == .closing
-        } else if http != nil {
-            http!.receive(&connection.input, node: node, output: &connection.output)
-            isClosing = isClosing || http!.isClosing
-        } else {
-            link!.receive(&connection.input, node: node)
-            isClosing = isClosing || link!.state == .closing
+        case .http(let http):
+            http.receive(&connection.input, node: node, output: &connection.output)
+            isClosing = isClosing || http.isClosing
+        case .link(var link):
+            link.receive(&connection.input, node: node)
+            handler = .link(link)
+            isClosing = isClosing || link.state == .closing
         }
-        isPaused = !wantsInput || http?.hasYielded == true
-        if isPeer, node.context.hasManyEffects { isPaused = true }
+        isPaused = !wantsInput || hasYielded
+        if isPeer, node.hasManyEffects { isPaused = true }
     }
 
     /// Whether requests have their replies and are not yet in the node's metrics.
     var hasAnsweredRequests: Bool {
-        !(resp?.answered.isEmpty ?? rpc?.answered.isEmpty ?? http?.answered.isEmpty ?? true)
+        switch handler {
+        case .resp(let resp): !resp.answered.isEmpty
+        case .rpc(let rpc): !rpc.answered.isEmpty
+        case .http(let http): !http.answered.isEmpty
+        case .link: false
+        }
     }
 
     /// Ends the timing of the requests whose replies have just been written.
@@ -143,15 +156,34 @@ final class ServerSession {
     func recordAnsweredRequests(in metrics: inout OperationMetrics, durableEnd: UInt64 = .max) {
         let now = SystemClock.instant()
         let end = durableEnd == .max ? 0 : connection.outputEnd
-        resp?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
-        rpc?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
-        http?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
+        switch handler {
+        case .resp(let resp):
+            resp.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
+        case .rpc(let rpc):
+            rpc.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
+        case .http(let http):
+            http.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
+        case .link: break
+        }
     }
 
-    var frontend: Frontend { resp != nil ? .resp : http != nil ? .http : .rpc }
+    var frontend: Frontend {
+        switch handler {
+        case .resp: .resp
+        case .http: .http
+        case .rpc, .link: .rpc
+        }
+    }
 
     /// Whether the client's next request waits for the node to have capacity.
-    var isThrottled: Bool { resp?.isThrottled ?? rpc?.isThrottled ?? http?.isThrottled ?? false }
+    var isThrottled: Bool {
+        switch handler {
+        case .resp(let resp): resp.isThrottled
+        case .rpc(let rpc): rpc.isThrottled
+        case .http(let http): http.isThrottled
+        case .link: false
+        }
+    }
 
     /// Returns the values that must be loaded from disk before the client's next commands can run.
     /// A repeated call does not return the same values again.
@@ -174,13 +206,22 @@ final class ServerSession {
 
     /// Applies a change of the users and tokens. Returns false if the connection must be closed.
     func revalidate(node: Node) -> Bool {
-        resp?.revalidate(node: node) ?? rpc?.revalidate(node: node)
-            ?? http?.revalidate(node: node, output: &connection.output) ?? true
+        switch handler {
+        case .resp(let resp): resp.revalidate(node: node)
+        case .rpc(let rpc): rpc.revalidate(node: node)
+        case .http(let http): http.revalidate(node: node, output: &connection.output)
+        case .link: true
+        }
     }
 
     /// Returns whether the remote end has proved who it is. Outbound connections count as such.
     func isAuthenticated(node: Node) -> Bool {
-        resp?.hasIdentity(node: node) ?? rpc?.isAuthenticated ?? http?.isAuthenticated ?? true
+        switch handler {
+        case .resp(let resp): resp.hasIdentity(node: node)
+        case .rpc(let rpc): rpc.isAuthenticated
+        case .http(let http): http.isAuthenticated
+        case .link: true
+        }
     }
 
     /// Returns whether an RPC client may read the key without a request.
@@ -194,15 +235,16 @@ final class ServerSession {
 
     /// Delivers the response to a request that completed asynchronously.
     func deliver(_ response: Response, _ number: UInt64, node: Node) {
-        if resp != nil {
-            resp!.deliver(response, number, node: node, output: &connection.output)
-            isClosing = isClosing || resp!.isClosing
-        }
-        rpc?.deliver(response, number, node: node, output: &connection.output)
-        if http != nil {
-            http!.deliver(response, number, node: node, output: &connection.output)
-            isClosing = isClosing || http!.isClosing
+        switch handler {
+        case .resp(let resp):
+            resp.deliver(response, number, node: node, output: &connection.output)
+            isClosing = isClosing || resp.isClosing
+        case .rpc(let rpc): rpc.deliver(response, number, node: node, output: &connection.output)
+        case .http(let http):
+            http.deliver(response, number, node: node, output: &connection.output)
+            isClosing = isClosing || http.isClosing
             isPaused = true
+        case .link: break
         }
     }
 
@@ -251,8 +293,8 @@ final class ServerSession {
 
     /// Answers an HTTP request that arrives too slowly. Returns false for other protocols.
     func timeOutRequest(node: Node) -> Bool {
-        guard http != nil, admissionDeadline == nil else { return false }
-        http!.timeOut(node: node, output: &connection.output)
+        guard let http, admissionDeadline == nil else { return false }
+        http.timeOut(node: node, output: &connection.output)
         isClosing = true
         partialInput = nil
         return true
@@ -289,7 +331,12 @@ final class ServerSession {
         if isClosing || connection.output.isBacklogged {
             return false
         }
-        return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
+        switch handler {
+        case .resp(let resp): return resp.wantsInput
+        case .rpc(let rpc): return rpc.wantsInput
+        case .http(let http): return http.wantsInput
+        case .link: return true
+        }
     }
 
     /// Whether to read from the socket. Reading continues during a streaming response, a GREP or a
@@ -331,7 +378,13 @@ final class ServerSession {
     }
 
     /// Whether Redis or RPC requests are in flight. HTTP requests are not considered.
-    var isWaiting: Bool { !(resp?.isIdle ?? true) || (rpc?.pendingRequests ?? 0) > 0 }
+    var isWaiting: Bool {
+        switch handler {
+        case .resp(let resp): !resp.isIdle
+        case .rpc(let rpc): rpc.pendingRequests > 0
+        case .http, .link: false
+        }
+    }
 
     /// Whether outstanding replies are still sent after the client has half-closed, as Redis
     /// and HTTP clients expect. For RPC, greps, blocking commands and an incomplete HTTP request,
@@ -402,7 +455,13 @@ extension ServerSession {
     var isClient: Bool { !isPeer && link == nil && connection.descriptor >= 0 }
 
     var memory: SessionMemory {
-        var memory = resp?.memory ?? rpc?.memory ?? http?.memory ?? SessionMemory()
+        var memory =
+            switch handler {
+            case .resp(let resp): resp.memory
+            case .rpc(let rpc): rpc.memory
+            case .http(let http): http.memory
+            case .link: SessionMemory()
+            }
         memory.requests += tlsBytes
         return memory
     }
