@@ -90,7 +90,7 @@ struct RepairScenarioTests {
         let before = sent()
         scenario.advance(120_000)
         // Each of the two other owners sends two pages per backoff of eight seconds.
-        #expect(sent() - before <= 64 * UInt64(AntiEntropy.pageBytes))
+        #expect(sent() - before <= 64 * UInt64(TransferKind.pageBytes))
         #expect(scenario.simulator.checker.violations == [])
     }
 

@@ -69,7 +69,7 @@ struct SlowLinkTests {
         var pulls = 0
         while pulls == 0, simulator.now < end, let next = simulator.queue.nextTime {
             simulator.run(until: next)
-            pulls = simulator.machines[1].process?.node.recovery.active.count ?? 0
+            pulls = simulator.machines[1].process?.node.recovery.transfer.inFlight.count ?? 0
         }
         #expect(pulls == 1)
     }

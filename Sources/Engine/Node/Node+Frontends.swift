@@ -246,7 +246,7 @@ extension Node {
     /// page fault in advance.
     package func takeUpcomingPage() -> HugePageToPrefault? {
         guard let page = replica.takeUpcomingPage() else { return nil }
-        return recovery.isReceiving && !recovery.moves.pacer.isUnderLoad(context)
+        return recovery.isReceiving && !recovery.isUnderLoad(context)
             ? page.alternate : page
     }
 

@@ -296,7 +296,7 @@ package final class Node {
             formation.updateMetadata(context, replica)
         case .leaseChanged(let change): leaseChanged(change)
         case .partitionReset(let partition):
-            recovery.cancelPulls(PartitionSet([partition]))
+            recovery.cancelPulls(PartitionSet([partition]), context)
             recovery.resume(context, replica)
         case .journalBypassed(let partition): journalService.raiseFloor(of: partition, context)
         case .flushPersisted(let number, let peer):
@@ -483,8 +483,6 @@ extension Node {
         case .transactionRetry(let id): transactions.resumeTransaction(id, context, replica)
         case .pubSub(let number): pubSub.handleTimeout(number, context)
         case .flush(let number): flushes.handleTimeout(number, context, replica)
-        case .pull(let id): recovery.handlePullTimeout(id, context, replica)
-        case .fetch(let name): antiEntropy.resumeFetch(name, context, replica)
         case .grepStream(let id): greps.handleStreamTimer(id, context, replica)
         case .deferredSearch(let search): greps.resumeDeferredSearch(search, context, replica)
         case .localSearch(let id): searches.handleSearchTimer(id, context)

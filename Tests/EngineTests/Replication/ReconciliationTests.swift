@@ -198,15 +198,4 @@ struct ReconciliationTests {
         schedule.recordDifference(now: now, jitter: 0)
         #expect(schedule.next - now <= .milliseconds(12_500))
     }
-
-    @Test("the rate limiter admits the configured number of bytes per second")
-    func budget() {
-        var budget = ByteRateLimiter(bytesPerSecond: 1000, now: .start)
-        var now = Instant.start
-        for _ in 0..<10 {
-            now = max(now, budget.readyAt)
-            budget.spend(500, now: now)
-        }
-        #expect(budget.readyAt - .start == .seconds(5))
-    }
 }

@@ -52,6 +52,7 @@ package final class NodeContext {
     /// Only `updateGossip` may change it.
     package internal(set) var gossip: Membership
     package let peers = PeerTable()
+    let transferBudget = TransferBudget()
     let progress = ProgressMarkers()
     /// The limit on values that this node writes or stores for other members' clients; see
     /// `SettingsComparison.maxValueSize`.

@@ -22,12 +22,6 @@ package struct PubSubRequestID {
     package init(_ number: UInt64) { self.number = number }
 }
 
-/// Identifies the request for a page of a partition.
-package struct PullID {
-    package let number: UInt64
-    package init(_ number: UInt64) { self.number = number }
-}
-
 /// Identifies a query for a member's status.
 package struct StatusQueryID {
     package let number: UInt64

@@ -49,8 +49,6 @@ package enum TimerEvent {
     case intentReleases
     case flush(FlushID)
     case pubSub(PubSubRequestID)
-    case pull(PullID)
-    case fetch(AntiEntropyExchangeID)
     case grepStream(GrepStreamID)
     case deferredSearch(SearchID)
     case localSearch(LocalSearchID)

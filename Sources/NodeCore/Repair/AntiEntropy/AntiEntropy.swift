@@ -13,11 +13,11 @@ package struct AntiEntropy {
     package var peerStates: [NodeID: AntiEntropyPeerState] = [:]
     var exchanges: [AntiEntropyExchangeID: AntiEntropyExchange] = [:]
     private var snapshots: [AntiEntropyExchangeID: ExchangeSnapshot] = [:]
-    private var fetches: [AntiEntropyExchangeID: AntiEntropyFetch] = [:]
+    /// At most one for each exchange.
+    private var fetches = RecordTransfer<AntiEntropyFetch>(limit: .repair)
     /// For each owner that seems to have missed writes, the affected partitions that this node does
     /// not own and has not yet reported to their other owners.
     private var unreportedLag: [NodeID: PartitionSet] = [:]
-    private var rateLimiter: ByteRateLimiter
     private var scrubSchedule: ScrubSchedule
     /// No exchange starts before this time.
     private var nextExchange = Instant.start
@@ -37,12 +37,9 @@ package struct AntiEntropy {
     /// Throttles anti-entropy while clients are active: the maximum number of records that one
     /// exchange with a peer compares, and the pause before the next exchange, per record compared.
     static let limitsUnderLoad = (entries: 512, pause: Duration.microseconds(6))
-    /// Maximum bytes of records in one fetch reply.
-    static let pageBytes = 256 << 10
 
     package init(random: SeededGenerator, settings: NodeRepairSettings, now: Instant) {
         self.random = random
-        rateLimiter = ByteRateLimiter(bytesPerSecond: settings.bandwidth, now: now)
         scrubSchedule = ScrubSchedule(period: settings.scrubInterval, now: now)
     }
 
@@ -68,7 +65,8 @@ package struct AntiEntropy {
 
     /// Number of exchanges in progress that this node initiated or is fetching records in.
     package var inProgressCount: Int {
-        exchanges.count + fetches.keys.count { exchanges[$0] == nil }
+        exchanges.count
+            + (fetches.waiting + fetches.inFlight).count { exchanges[$0.exchange] == nil }
     }
 
     /// Verifies every record of a partition. Any corruption or digest mismatch is corrected,
@@ -185,7 +183,7 @@ extension AntiEntropy {
             exchanges[id]?.span?.end(.disconnected)
         }
         exchanges = exchanges.filter { $0.key.peer != peer }
-        fetches = fetches.filter { $0.key.peer != peer }
+        fetches.cancel(context) { $0.peer == peer }
         snapshots = snapshots.filter { $0.key.peer != peer }
         // Wake the other peers, which may be waiting for the exchange slots that were just freed.
         for other in peerStates.keys.sorted() {
@@ -235,7 +233,9 @@ extension AntiEntropy {
         }
     }
 
-    package mutating func nextWake(_ context: NodeContext) -> Instant { nextDeadline }
+    package mutating func nextWake(_ context: NodeContext) -> Instant {
+        min(nextDeadline, fetches.resumeAt)
+    }
 
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         reportLaggingOwners(context)
@@ -244,12 +244,14 @@ extension AntiEntropy {
             compareNow(context)
         }
         expireExchanges(context, replica)
+        requestPages(context, replica)
         if let partition = scrubSchedule.next(now: context.now.instant) {
             scrub(partition, context, replica)
         }
     }
 
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        if fetches.resumeAt <= context.now.instant { requestPages(context, replica) }
         guard nextDeadline <= context.now.instant else { return }
         let due = peerStates.filter { $0.value.deadline <= context.now.instant }.keys.sorted()
         for peer in due { handleDeadline(peer, context, replica) }
@@ -826,7 +828,7 @@ extension AntiEntropy {
     ) {
         guard let exchange = exchanges.removeValue(forKey: id) else { return }
         snapshots[id] = nil
-        fetches[id] = nil
+        fetches.cancel(context) { $0.exchange == id }
         if exchange.peerMayHaveState {
             let outer = context.enter(exchange.span)
             send(AntiEntropyFetchMessage.done, in: id, context)
@@ -863,15 +865,14 @@ extension AntiEntropy {
     private mutating func extendDeadlines(_ id: AntiEntropyExchangeID, _ context: NodeContext) {
         let deadline = context.now.instant + context.timeouts.operation
         exchanges[id]?.deadline = deadline
-        fetches[id]?.deadline = deadline
         snapshots[id]?.deadline = deadline + context.timeouts.operation
     }
 
     /// Removes the snapshots, fetches and exchanges that have timed out.
     private mutating func expireExchanges(_ context: NodeContext, _ replica: LocalReplica) {
         snapshots = snapshots.filter { $1.deadline > context.linkTime(of: $0.peer) }
-        // A fetch that is rate-limited waits for no reply.
-        fetches = fetches.filter { $1.isRateLimited || $1.deadline > context.linkTime(of: $0.peer) }
+        // The exchange of a fetch that is dropped here expires as incomplete.
+        while fetches.takeOverdue(context) != nil {}
         for (id, exchange) in exchanges.sorted(by: { $0.key < $1.key })
         where exchange.deadline <= context.linkTime(of: id.peer) {
             finish(id, context, replica)
@@ -880,45 +881,33 @@ extension AntiEntropy {
 }
 
 /// Record transfer of an exchange. Each side pulls the records that it lacks, newest first. It
-/// requests a page only after merging the previous one, and within the bandwidth limit (rule A2).
+/// requests a page only after merging the previous one, and when `RecordTransfer` allows (rule A2).
 extension AntiEntropy {
-    mutating func fetch(
+    private mutating func fetch(
         _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: AntiEntropyExchangeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        fetches[id] = AntiEntropyFetch(
-            entryIDs: entryIDs, partitions: partitions,
-            deadline: context.now.instant + context.timeouts.operation)
-        fetchMore(isFirst: true, id, context, replica)
+        let fetch = AntiEntropyFetch(exchange: id, entryIDs: entryIDs, partitions: partitions)
+        // Both owners number their exchanges, so the peer may have used the same number.
+        fetches.cancel(context) { $0.exchange == id }
+        fetches.enqueue(fetch, hasBegun: false, context)
+        requestPages(context, replica)
     }
 
-    /// Requests the next page as soon as the bandwidth limit allows.
-    private mutating func fetchMore(
-        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        fetches[id]?.startsNewBatch = isFirst
-        guard rateLimiter.readyAt <= context.now.instant else {
-            fetches[id]?.isRateLimited = true
-            return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
+    /// Requests the next page of each fetch whose turn has come.
+    private mutating func requestPages(_ context: NodeContext, _ replica: LocalReplica) {
+        while var fetch = fetches.takeReady(context) {
+            var message = AntiEntropyFetchMessage.next
+            if fetch.startsNewBatch {
+                let batch = Array(fetch.entryIDs.prefix(AntiEntropyFetchMessage.maxEntries))
+                fetch.entryIDs.removeFirst(batch.count)
+                message = .first(
+                    batch, HorizonList(fetch.partitions.elements, in: replica.horizons))
+            }
+            fetches.recordRequest(fetch.exchange.number, for: fetch, context)
+            extendDeadlines(fetch.exchange, context)
+            send(message, in: fetch.exchange, context)
         }
-        guard var fetch = fetches[id] else { invariantFailure("\(id) has no fetch") }
-        var message = AntiEntropyFetchMessage.next
-        if isFirst {
-            let batch = Array(fetch.entryIDs.prefix(AntiEntropyFetchMessage.maxEntries))
-            fetch.entryIDs.removeFirst(batch.count)
-            message = .first(batch, HorizonList(fetch.partitions.elements, in: replica.horizons))
-        }
-        fetch.isRateLimited = false
-        fetches[id] = fetch
-        extendDeadlines(id, context)
-        send(message, in: id, context)
-    }
-
-    package mutating func resumeFetch(
-        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard let fetch = fetches[id], fetch.isRateLimited else { return }
-        fetchMore(isFirst: fetch.startsNewBatch, id, context, replica)
     }
 
     /// Starts fetching the entries that the initiator of an exchange offers.
@@ -928,7 +917,7 @@ extension AntiEntropy {
         _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
-        guard let snapshot = snapshots[id], fetches[id] == nil,
+        guard let snapshot = snapshots[id], !fetches.contains(where: { $0.exchange == id }),
             exchanges[id] == nil, !message.entryIDs.isEmpty
         else { return }
         fetch(message.entryIDs, of: snapshot.partitions, id, context, replica)
@@ -944,7 +933,7 @@ extension AntiEntropy {
         switch message {
         case .done:
             snapshots[id] = nil
-            fetches[id] = nil
+            fetches.cancel(context) { $0.exchange == id }
             return
         case .ended(let result):
             exchanges[id]?.result.combine(result)
@@ -987,7 +976,7 @@ extension AntiEntropy {
     ) -> [UInt8] {
         var records: [UInt8] = []
         guard let salt = snapshots[id]?.salt else { invariantFailure("\(id) has no snapshot") }
-        let maxBytes = min(Self.pageBytes, max(4096, context.configuration.repair.bandwidth / 4))
+        let maxBytes = TransferKind.repair.pageBytes(context)
         if replica.store.hasColdValues {
             // Prefetch the page's cold values, so that the disk reads run in parallel.
             for entry in snapshots[id]?.upcomingRequested ?? [] {
@@ -1016,16 +1005,15 @@ extension AntiEntropy {
         _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let id = AntiEntropyExchangeID(peer: peer, number: request)
-        guard let fetch = fetches[id], !fetch.isRateLimited,
-            let (message, records) = AntiEntropyFetchReplyMessage.decode(body)
+        guard let (message, records) = AntiEntropyFetchReplyMessage.decode(body),
+            var fetch = fetches.takeAnswered(request, from: peer, bytes: records.count, context)
         else { return }
-        rateLimiter.spend(records.count, now: context.now.instant)
+        defer { requestPages(context, replica) }
         context.metrics.antiEntropy.receivedBytes += UInt64(records.count)
         // A former owner's page may hold a write that was reported as not applied since (rule C6).
         guard let topology = context.topology,
             fetch.partitions.elements.allSatisfy({ topology.isOwner(peer, of: $0) })
-        else { return endFetch(id, context, replica) }
+        else { return endFetch(fetch, context, replica) }
         replica.adoptHorizons(message.horizons, context)
         let admission = replica.admission(ofRepairs: records.count)
         guard
@@ -1034,33 +1022,37 @@ extension AntiEntropy {
                 accepts: { fetch.partitions.contains($0) }, context)
         else {
             context.metrics.invalidFrames += 1
-            return endFetch(id, context, replica)
+            return endFetch(fetch, context, replica)
         }
         context.metrics.antiEntropy.applied += UInt64(merged.accepted)
-        EvictionExchange.send(merged.evictionNotices, to: id.peer, context)
-        fetches[id]?.result.combine(merged.result)
+        EvictionExchange.send(merged.evictionNotices, to: peer, context)
+        fetch.result.combine(merged.result)
         // The store is full, so the remaining records would be rejected too. After an absence,
         // however, they include the tombstones of evictions, which make room.
         if merged.result == .storeFull, !replica.evictionRole.isDeferring {
-            return endFetch(id, context, replica)
+            return endFetch(fetch, context, replica)
         }
         switch message.status {
-        case .page: fetchMore(isFirst: false, id, context, replica)
-        case .last where !fetch.entryIDs.isEmpty: fetchMore(isFirst: true, id, context, replica)
-        case .last, .unknownExchange: endFetch(id, context, replica)
+        case .page: fetch.startsNewBatch = false
+        case .last where !fetch.entryIDs.isEmpty: fetch.startsNewBatch = true
+        case .last: return endFetch(fetch, context, replica)
+        case .unknownExchange:
+            exchanges[fetch.exchange]?.isCutShort = true
+            return endFetch(fetch, context, replica)
         }
+        fetches.enqueue(fetch, hasBegun: true, context)
     }
 
     private mutating func endFetch(
-        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
+        _ fetch: AntiEntropyFetch, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let result = fetches.removeValue(forKey: id)?.result ?? .unchanged
+        let id = fetch.exchange
         guard exchanges[id] != nil else {
             // The peer initiated the exchange and is waiting for the result.
-            send(AntiEntropyFetchMessage.ended(result), in: id, context)
+            send(AntiEntropyFetchMessage.ended(fetch.result), in: id, context)
             return
         }
-        exchanges[id]?.result.combine(result)
+        exchanges[id]?.result.combine(fetch.result)
         exchanges[id]?.isFetching = false
         finishIfDone(id, context, replica)
     }

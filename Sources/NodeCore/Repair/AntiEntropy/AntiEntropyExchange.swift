@@ -27,11 +27,15 @@ struct AntiEntropyExchange {
     var result = AntiEntropyFetchResult.unchanged
     /// Whether the peer may hold state for this exchange, and so must be notified when it ends.
     var peerMayHaveState = true
+    /// Whether the peer had forgotten the exchange before this node had fetched all records.
+    var isCutShort = false
     var deadline: Instant
     var span: OpenSpan?
 
     /// Whether the differences were found and both owners have stored the records that they lacked.
-    var isComplete: Bool { decoder == nil && !isFetching && !isOffering && result != .storeFull }
+    var isComplete: Bool {
+        decoder == nil && !isFetching && !isOffering && !isCutShort && result != .storeFull
+    }
 }
 
 /// A list of this node's records (IDs and timestamps) in the partitions being reconciled, taken at
@@ -84,16 +88,17 @@ struct ExchangeSnapshot {
     }
 }
 
-/// A paged transfer of records from a peer. The next page is requested once the previous one is
-/// merged and the bandwidth limit allows it.
-struct AntiEntropyFetch {
+/// The copy of the records that this node lacks in an exchange.
+struct AntiEntropyFetch: PagedCopy {
+    let exchange: AntiEntropyExchangeID
     /// The entries that have not been requested yet.
     var entryIDs: [UInt64]
     let partitions: PartitionSet
-    /// Whether the next request names a new batch of entries, and whether it is waiting for the
-    /// rate limiter.
+    /// Whether the next request names a new batch of entries.
     var startsNewBatch = true
-    var isRateLimited = false
     var result = AntiEntropyFetchResult.unchanged
-    var deadline: Instant
+
+    var peer: NodeID { exchange.peer }
+    var kind: TransferKind { .repair }
+    var isUrgent: Bool { false }
 }

@@ -38,21 +38,3 @@ package struct AntiEntropySchedule: Hashable, Sendable {
         next = now + interval + .nanoseconds(shift)
     }
 }
-
-/// Limits a transfer to a number of bytes per second by pausing after each batch in proportion to
-/// its size.
-package struct ByteRateLimiter: Hashable, Sendable {
-    private let bytesPerSecond: Int
-    /// The earliest time at which the next batch may be requested.
-    package private(set) var readyAt: Instant
-
-    package init(bytesPerSecond: Int, now: Instant) {
-        self.bytesPerSecond = max(1, bytesPerSecond)
-        readyAt = now
-    }
-
-    package mutating func spend(_ bytes: Int, now: Instant) {
-        let time = Double(bytes) / Double(bytesPerSecond) * 1e9
-        readyAt = max(readyAt, now) + .nanoseconds(Int64(min(time, 6e10)))
-    }
-}

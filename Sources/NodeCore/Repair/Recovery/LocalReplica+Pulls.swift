@@ -3,8 +3,6 @@ import GrepvineStorage
 
 /// The source's side of copying a partition, for recovery or for a move.
 extension LocalReplica {
-    private static let recoveryPageBytes = 256 << 10
-
     /// Serves one page of a partition. Returns the encoded reply, or nil if the peer must ask again
     /// after its timeout.
     ///
@@ -130,11 +128,7 @@ extension LocalReplica {
     }
 
     private func pageBytes(for request: RecoveryPullMessage, _ context: NodeContext) -> Int {
-        let usual =
-            request.purpose == .recovery
-            ? Self.recoveryPageBytes
-            : context.isServingClients
-                ? TransferPacer.limitsUnderLoad.pageBytes : TransferPacer.idlePageBytes
+        let usual = request.purpose.kind.pageBytes(context)
         // Each request repeats the fingerprints, so keep a page several times as large as they are.
         // The record that ends the page must still fit into the frame.
         let most = context.clusterMaxValueSize > 8 << 20 ? 512 << 10 : 4 << 20

@@ -29,6 +29,14 @@ package struct RecoveryPullMessage: DecodablePeerMessage, WireStruct, Equatable 
         /// The partition is in its joint phase, and the sender must catch up (rule M3).
         case catchUp
 
+        var kind: TransferKind {
+            switch self {
+            case .recovery: .recovery
+            case .copy: .copy
+            case .catchUp: .catchUp
+            }
+        }
+
         var spanName: String {
             switch self {
             case .recovery: "recovery"

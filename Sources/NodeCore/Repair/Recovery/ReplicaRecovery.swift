@@ -27,12 +27,12 @@ package struct ReplicaRecovery {
     private var resetLimit: HybridTimestamp?
     private(set) var queue: [PullTask] = []
     private var queued: Set<PullTask> = []
-    var active: [UInt64: PartitionPull] = [:]
-    private var windows = PullWindows()
+    /// The pulls of recovery that have begun, and all pulls of moves.
+    private(set) var transfer = RecordTransfer<PartitionPull>(limit: .rebalance)
     private var losses = LossDetector()
     /// The partitions whose latest recovery pull was rejected for lack of memory or disk space.
     private var outOfSpace = PartitionSet()
-    package var moves = MovePulls()
+    private var moves = MovePulls()
     /// No further partition is dropped before this time.
     private var nextDropAt = Instant.start
 
@@ -48,29 +48,22 @@ package struct ReplicaRecovery {
     /// owners.
     mutating func enqueue(_ partition: Partition, from peer: NodeID) {
         let task = PullTask(partition: partition, peer: peer)
-        guard !active.values.contains(where: { $0.partition == partition && $0.peer == peer }),
+        guard !transfer.inFlight.contains(where: { $0.partition == partition && $0.peer == peer }),
             queued.insert(task).inserted
         else { return }
         queue.append(task)
     }
 
     /// Removes and returns the next pull to start, unless the concurrency limit is reached.
-    mutating func dequeue() -> PullTask? {
+    private mutating func dequeue(_ context: NodeContext) -> PullTask? {
         guard !queue.isEmpty,
-            active.values.count(where: { $0.purpose == .recovery }) < Self.maxConcurrentPulls
+            transfer.inFlight.count(where: { $0.purpose == .recovery }) < Self.maxConcurrentPulls
         else { return nil }
-        let busy = busySources
+        let busy = transfer.busyPeers(context)
         guard let index = queue.firstIndex(where: { !busy.contains($0.peer) }) else { return nil }
         let task = queue.remove(at: index)
         queued.remove(task)
         return task
-    }
-
-    /// The sources that have as many pages in flight as their links can carry promptly.
-    private var busySources: Set<NodeID> { windows.closed(pagesInFlight) }
-
-    private func pagesInFlight(from peer: NodeID) -> Int {
-        active.values.count { $0.peer == peer }
     }
 
     /// Whether a partition cannot finish its recovery for lack of memory or disk space.
@@ -81,8 +74,8 @@ package struct ReplicaRecovery {
 
     /// Cancels the copies of partitions whose owners have changed, or whose local records have just
     /// been dropped together with the pages merged so far.
-    package mutating func cancelPulls(_ partitions: PartitionSet) {
-        removePulls { partition, _ in partitions.contains(partition) }
+    package mutating func cancelPulls(_ partitions: PartitionSet, _ context: NodeContext) {
+        removePulls(context) { partition, _ in partitions.contains(partition) }
     }
 
     package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
@@ -93,37 +86,32 @@ package struct ReplicaRecovery {
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
     {
         replica.watchAbsentOwners(including: peer, context)
-        removePulls { $1 == peer }
-        windows.remove(peer)
+        removePulls(context) { $1 == peer }
+        context.transferBudget.resetWindow(of: peer)
         startPulls(context, replica)
     }
 
-    private mutating func removePulls(where isRemoved: (Partition, NodeID) -> Bool) {
+    private mutating func removePulls(
+        _ context: NodeContext, where isRemoved: (Partition, NodeID) -> Bool
+    ) {
         for task in queue where isRemoved(task.partition, task.peer) { queued.remove(task) }
         queue.removeAll { isRemoved($0.partition, $0.peer) }
-        for pull in active.sorted(by: { $0.key < $1.key }).map(\.value) + moves.throttled
-        where isRemoved(pull.partition, pull.peer) {
+        for pull in transfer.cancel(context, where: { isRemoved($0.partition, $0.peer) }) {
             pull.span?.end(.cancelled)
         }
-        active = active.filter { !isRemoved($0.value.partition, $0.value.peer) }
-        moves.throttled.removeAll { isRemoved($0.partition, $0.peer) }
     }
 
-    package var pendingCount: Int { queue.count + active.count + moves.throttled.count }
+    package var pendingCount: Int { queue.count + transfer.count }
 
     /// A paged copy of one partition from one peer.
-    struct PartitionPull {
+    struct PartitionPull: PagedCopy {
         let partition: Partition
         let peer: NodeID
         let purpose: RecoveryPullMessage.Purpose
         var cursor: UInt64 = 0
         let startedAt: Instant
-        /// When the outstanding page was requested.
-        var requestedAt = Instant.start
         /// The local records when the digests were found to differ; nil until then.
         var fingerprints: [UInt64]?
-        /// The bytes that the rate limit has charged for the outstanding request.
-        var chargedBytes = 0
         var retriesLeft = 4
         /// Whether every record received so far could be merged.
         var isFullyMerged = true
@@ -133,8 +121,9 @@ package struct ReplicaRecovery {
         var keyHashes: [UInt64] = []
         var span: OpenSpan?
 
-        /// Whether the next request bypasses the rate limit and the source's window. A joint phase
-        /// must be short, and few catch-ups need more than one small page.
+        var kind: TransferKind { purpose.kind }
+
+        /// A joint phase must be short, and few catch-ups need more than one small page.
         var isUrgent: Bool { purpose == .catchUp && cursor == 0 }
 
         init(
@@ -200,7 +189,7 @@ extension ReplicaRecovery {
 
     /// Drops all records and recovers as after a restart.
     private mutating func dropRecords(_ context: NodeContext, _ replica: LocalReplica) {
-        cancelPulls(PartitionSet(Partition.all))
+        cancelPulls(PartitionSet(Partition.all), context)
         for partition in Partition.all { _ = replica.drop(partition) }
         costlyInvariant(
             Partition.all.allSatisfy { replica.store.keys(in: $0) == 0 }, rule: "M7",
@@ -223,9 +212,9 @@ extension ReplicaRecovery {
         var cancelled = wasLearning
         cancelled.subtract(replica.moves.learning)
         cancelled.formUnion(changed)
-        cancelPulls(cancelled)
+        cancelPulls(cancelled, context)
         if new.plan == nil {
-            for pull in moves.throttled { pull.span?.end(.cancelled) }
+            for pull in transfer.reset() { pull.span?.end(.cancelled) }
             moves = MovePulls()
         }
         if old == nil {
@@ -279,13 +268,13 @@ extension ReplicaRecovery {
     }
 
     private mutating func startPulls(_ context: NodeContext, _ replica: LocalReplica) {
-        while let task = dequeue() {
+        while let task = dequeue(context) {
             let pull = PartitionPull(task.partition, from: task.peer, for: .recovery, context)
             requestPage(of: pull, context, replica)
         }
     }
 
-    mutating func requestPage(
+    private mutating func requestPage(
         of pull: PartitionPull, _ context: NodeContext, _ replica: LocalReplica
     ) {
         var pull = pull
@@ -298,9 +287,7 @@ extension ReplicaRecovery {
         let id = context.nextID()
         let digest = replica.store.digest(of: pull.partition)
         if digest == .empty, pull.fingerprints == nil { pull.fingerprints = [] }
-        pull.requestedAt = context.now.instant
-        active[id] = pull
-        context.timers.add(.pull(PullID(id)), due: pull.requestedAt + context.timeouts.retry)
+        transfer.recordRequest(id, for: pull, context)
         var message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
@@ -319,38 +306,23 @@ extension ReplicaRecovery {
         _ pull: PartitionPull, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard pull.purpose != .recovery else { return requestPage(of: pull, context, replica) }
-        // A slow source sends one partition after the other, so that no copy stays idle for long.
-        let place =
-            windows.isLimited(pull.peer)
-            ? moves.throttled.count { $0.purpose == .catchUp } : moves.throttled.count
-        moves.throttled.insert(pull, at: pull.purpose == .catchUp ? 0 : place)
+        transfer.enqueue(pull, hasBegun: true, context)
         advanceMoves(context, replica)
     }
 
-    /// Checks on a page that has not arrived. It is requested again only if the peer has answered a
-    /// later request, so that it cannot be in transit (rule A4). After a few attempts, or if the
-    /// link delivers nothing, the partition is left for later.
-    package mutating func handlePullTimeout(
-        _ timer: PullID, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let id = timer.number
-        guard var pull = active[id] else { return }
-        let isLost = context.hasAnswered(pull.peer, after: pull.requestedAt)
-        let deadline = pull.requestedAt + context.timeouts.operation
-        guard isLost || deadline <= context.linkTime(of: pull.peer) else {
-            return context.timers.add(
-                .pull(PullID(id)), due: context.now.instant + context.timeouts.retry)
+    /// Requests the pages again that were lost (rule A4). After a few attempts, or if the link
+    /// delivers nothing, the partition is left for later.
+    private mutating func retryOverduePulls(_ context: NodeContext, _ replica: LocalReplica) {
+        while let overdue = transfer.takeOverdue(context) {
+            var pull = overdue.copy
+            if overdue.mayRepeat, pull.retriesLeft > 0 {
+                pull.retriesLeft -= 1
+                continuePull(pull, context, replica)
+            } else {
+                if pull.purpose != .recovery { moves.avoidedSources.insert(pull.peer) }
+                endPull(pull, isComplete: false, context, replica)
+            }
         }
-        invariant(
-            isLost || !context.isDelivering(pull.peer), rule: "A4",
-            "a page of \(pull.partition) times out while its link is delivering")
-        active[id] = nil
-        guard isLost, pull.retriesLeft > 0 else {
-            if pull.purpose != .recovery { moves.avoidedSources.insert(pull.peer) }
-            return endPull(pull, isComplete: false, context, replica)
-        }
-        pull.retriesLeft -= 1
-        continuePull(pull, context, replica)
     }
 
     /// Merges a received page and requests the next. Merging is idempotent, so duplicate pages are
@@ -359,18 +331,14 @@ extension ReplicaRecovery {
         _ body: UnsafeRawBufferPointer, _ id: UInt64, from peer: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard active[id]?.peer == peer,
-            let (message, records) = RecoveryPullReplyMessage.decode(body),
-            var pull = active.removeValue(forKey: id)
+        guard let (message, records) = RecoveryPullReplyMessage.decode(body),
+            var pull = transfer.takeAnswered(
+                id, from: peer, bytes: records.count, isSourceBusy: message.isServingClients,
+                context)
         else { return }
-        context.recordAnswer(from: peer, sentAt: pull.requestedAt)
-        windows.recordReply(to: pull, inFlight: pagesInFlight(from: peer) + 1, context)
         pull.span?.add(records.count, to: "grepvine.received_bytes")
         if pull.purpose != .recovery {
             context.metrics.rebalance.receivedBytes += UInt64(records.count)
-            moves.pacer.recordReply(
-                bytes: records.count, charged: pull.chargedBytes,
-                isSourceBusy: message.isServingClients, context)
             if message.isRecovering { moves.avoidedSources.insert(peer) }
         } else if message.status == .notOwner {
             nextRetry = min(nextRetry, context.now.instant + context.timeouts.retry)
@@ -568,16 +536,13 @@ extension ReplicaRecovery {
 }
 
 /// The scheduling state of the pulls that receive moving partitions.
-package struct MovePulls {
-    package var pacer = TransferPacer()
-    /// Pulls that wait for the rate limit before they request their next page.
-    var throttled: [ReplicaRecovery.PartitionPull] = []
+private struct MovePulls {
     /// Partitions and sources whose last pull failed. They are tried again after the next tick.
     var postponed = PartitionSet()
     var avoidedSources: Set<NodeID> = []
     /// Whether the last page was rejected for lack of memory or disk space.
     var isOutOfSpace = false
-    /// When to continue with throttled pulls or with dropping partitions.
+    /// When to continue with waiting pulls or with dropping partitions.
     var resumeAt = Instant.distantFuture
 
     /// The most partitions that a node copies ahead of their joint phase. An older copy would
@@ -611,16 +576,19 @@ extension ReplicaRecovery {
 
     /// Whether this node is working on a move, so that its report will change soon.
     package var isReceiving: Bool {
-        !moves.throttled.isEmpty || active.values.contains { $0.purpose != .recovery }
+        transfer.contains { $0.purpose != .recovery }
     }
+
+    /// Whether this node or a source of its moves serves clients.
+    package func isUnderLoad(_ context: NodeContext) -> Bool { transfer.pacer.isUnderLoad(context) }
 
     private func partitions(pulledFor purpose: RecoveryPullMessage.Purpose) -> PartitionSet {
         var partitions = PartitionSet()
         func add(_ pull: PartitionPull) {
             if pull.purpose == purpose { partitions.insert(pull.partition) }
         }
-        for pull in active.values { add(pull) }
-        for pull in moves.throttled { add(pull) }
+        for pull in transfer.inFlight { add(pull) }
+        for pull in transfer.waiting { add(pull) }
         return partitions
     }
 
@@ -648,11 +616,12 @@ extension ReplicaRecovery {
         }
     }
 
-    /// Retries the moves that have failed. Must be called periodically.
+    /// Retries the pulls and moves that have failed. Must be called periodically.
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        retryOverduePulls(context, replica)
         losses.tick(context, replica)
         replica.moves.isUnderLoad =
-            context.topology?.plan != nil && moves.pacer.isUnderLoad(context)
+            context.topology?.plan != nil && isUnderLoad(context)
         if moves.postponed.isEmpty { moves.avoidedSources = [] }
         if !moves.isOutOfSpace || !context.configuration.plantedBugs.contains(.abandonedMoves) {
             moves.postponed = PartitionSet()
@@ -670,7 +639,8 @@ extension ReplicaRecovery {
             startCatchUps(topology, context, replica)
             startCopies(topology, context, replica)
         }
-        sendThrottledPulls(context, replica)
+        while let pull = transfer.takeReady(context) { requestPage(of: pull, context, replica) }
+        moves.resumeAt = min(moves.resumeAt, transfer.resumeAt)
         // One checkpoint covers the catch-ups of a whole epoch, or those of one tick.
         if replica.moves.needsSync, partitions(pulledFor: .catchUp).isEmpty {
             syncCatchUps(replica)
@@ -713,9 +683,9 @@ extension ReplicaRecovery {
     private func copyConcurrency(_ context: NodeContext, _ replica: LocalReplica) -> Int {
         let usual = context.configuration.rebalance.concurrency
         let most = Self.concurrency(context)
-        guard most > usual, moves.pacer.isUnderLoad(context) else { return most }
+        guard most > usual, isUnderLoad(context) else { return most }
         let partitionBytes = max(1, replica.store.statistics.liveBytes / Partition.count)
-        return min(most, usual * max(1, TransferPacer.limitsUnderLoad.pageBytes / partitionBytes))
+        return min(most, usual * max(1, TransferKind.movePageBytes.underLoad / partitionBytes))
     }
 
     private mutating func startCatchUps(
@@ -744,8 +714,8 @@ extension ReplicaRecovery {
             }
             // The sources are read in turn, so that the second sends only what the first lacked.
             guard let source = missing.first else { continue }
-            moves.throttled.insert(
-                PartitionPull(partition, from: source, for: .catchUp, context), at: 0)
+            let pull = PartitionPull(partition, from: source, for: .catchUp, context)
+            transfer.enqueue(pull, hasBegun: false, context)
             slots -= 1
         }
     }
@@ -801,25 +771,9 @@ extension ReplicaRecovery {
             guard let source = sources(among: owners, preferring: preferred, context).first else {
                 continue
             }
-            moves.throttled.append(PartitionPull(partition, from: source, for: .copy, context))
+            let pull = PartitionPull(partition, from: source, for: .copy, context)
+            transfer.enqueue(pull, hasBegun: false, context)
             slots -= 1
-        }
-    }
-
-    private mutating func sendThrottledPulls(_ context: NodeContext, _ replica: LocalReplica) {
-        while case let busy = busySources,
-            let index = moves.throttled.firstIndex(where: { $0.isUrgent || !busy.contains($0.peer) }
-            )
-        {
-            let isUrgent = moves.throttled[index].isUrgent
-            let readyAt = moves.pacer.readyAt(context)
-            guard isUrgent || readyAt <= context.now.instant else {
-                moves.resumeAt = min(moves.resumeAt, readyAt)
-                return
-            }
-            var pull = moves.throttled.remove(at: index)
-            pull.chargedBytes = isUrgent ? 0 : moves.pacer.recordRequest(context)
-            requestPage(of: pull, context, replica)
         }
     }
 
