@@ -758,8 +758,6 @@ extension GrepvineServer {
             finishPush(to: session)
         case .monitorLine(let line, let client):
             updateSession(client) { $0.resp?.deliver(line: line, output: &$0.connection.output) }
-        case .listKeys(let selection, let id):
-            updateSession(id.session) { $0.find(selection, for: id.number, node: node) }
         case .listClients(let filter, let id): listClients(filter, to: id)
         case .disconnect(let filter, let id): disconnect(filter, for: id)
         case .closeSubscriber(let client):

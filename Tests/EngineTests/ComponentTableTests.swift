@@ -26,7 +26,7 @@ struct ComponentTableTests {
         let node = TestNode().node
         let others = [
             "context", "replica", "started", "isBatching", "isHoldingRequests", "startupWait",
-            "nextMaintenance", "isShuttingDown", "hasStoredTopology",
+            "nextMaintenance", "isShuttingDown", "hasStoredTopology", "finishedKeyspaceSteps",
         ]
         let components = Mirror(reflecting: node).children.compactMap(\.label).filter {
             !others.contains($0)

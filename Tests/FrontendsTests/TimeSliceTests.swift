@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineQueries
+import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
@@ -66,12 +68,41 @@ struct TimeSliceTests {
             test.node.effects.count { if case .keys(_, request) = $0 { true } else { false } }
         }
         test.node.context.slice.finish()
-        test.node.scanKeys(
-            from: 0, limit: 10, kind: nil, prefixes: nil, coversMoved: false, at: nil, request)
+        test.node.scanKeys(KeyScan(.page(cursor: 0, limit: 10), KeyFilter(), at: nil), request)
         #expect(pages() == 0)
         test.node.context.slice.begin()
         test.node.handle(.wake, at: test.now)
         #expect(pages() == 1)
+    }
+
+    @Test("FLUSHDB waits for a slice between its steps, also on a single node")
+    func postponedFlush() {
+        let client = TestRedisClient(test)
+        #expect(client.run("SET kept v") == "+OK\r\n")
+        #expect(client.run("SELECT 1") == "+OK\r\n")
+        #expect(client.run("MSET a 1 b 2") == "+OK\r\n")
+        // Each slice is over as soon as a key has been deleted.
+        let node = test.node
+        node.context.slice.clock = { [unowned node] in node.store.liveKeys < 3 ? .max / 2 : 0 }
+        node.context.slice.begin()
+        #expect(client.call("FLUSHDB").isEmpty)
+        #expect(node.databaseFlushes.count == 1)
+        node.context.slice.begin()
+        node.handle(.wake, at: test.now)
+        #expect(client.proceed() == "+OK\r\n")
+        #expect(node.databaseFlushes.count == 0 && node.store.liveKeys == 1)
+    }
+
+    @Test("a closed connection leaves no listing behind")
+    func abandonedListing() {
+        let client = TestRedisClient(test)
+        #expect(client.run("SET k v") == "+OK\r\n")
+        test.node.context.slice.finish()
+        let request = RequestID(session: 1, number: 9)
+        test.node.scanKeys(KeyScan(.allKeys, KeyFilter(), at: nil), request)
+        #expect(test.node.listings.count == 1)
+        test.node.handle(.sessionClosed(1), at: test.now)
+        #expect(test.node.listings.count == 0)
     }
 
     @Test("the clients of many keys are woken over several turns, and all get their element")

@@ -235,8 +235,6 @@ final class TestRedisClient {
             session.deliver(message, output: &output)
         case .closeSubscriber(session.id): isClosed = true
         case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))
-        case .listKeys(let selection, let id):
-            session.scanKeys(selection, for: id.number, node: test.node)
         case .listClients(let filter, let id):
             let line =
                 filter.accepts(session.id, "test", test.node.pubSub.subscriptions)

@@ -64,6 +64,8 @@ extension Node {
         leave(visit(&greps))
         leave(visit(&searches))
         leave(visit(&keyspaceQueries))
+        leave(visit(&listings))
+        leave(visit(&databaseFlushes))
         leave(visit(&statusQueries))
         leave(visit(&feeds))
         leave(visit(&trackingTable))
@@ -110,6 +112,8 @@ extension ReadBarrier: NodeComponent {}
 extension GrepCoordinator: NodeComponent {}
 extension LocalSearches: NodeComponent {}
 extension KeyspaceQueryCoordinator: NodeComponent {}
+extension KeyListings: NodeComponent {}
+extension DatabaseFlushes: NodeComponent {}
 extension StatusQueries: NodeComponent {}
 extension FeedCoordinator: NodeComponent {}
 extension TrackingTable: NodeComponent {}

@@ -8,7 +8,7 @@ package import GrepvineStorage
 package import GrepvineTransport
 
 /// Entry points that front ends call without building a `Request`: fast-path GET and SET,
-/// transactions and listings.
+/// and transactions.
 extension Node {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the caller
     /// must submit a `Request` instead.
@@ -45,8 +45,7 @@ extension Node {
         dispatchEvents()
     }
 
-    /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
-    /// keys that match a pattern, with an effect that asks the runtime to list them.
+    /// Starts a transaction. It ends with an `.atomic` response or a failure.
     package func run(_ transaction: Transaction, _ request: RequestID) {
         guard requireTopology(request) else { return }
         context.metrics.requests += 1
@@ -84,59 +83,14 @@ extension Node {
         dispatchEvents()
     }
 
-    /// Whether FLUSHDB may run as FLUSHALL if no other database has keys. Only a single node
-    /// flushes before it accepts another write, and only `s3fifo` may lose such a write.
-    package func mayFlushAll(for database: Int) -> Bool {
-        context.limits.eviction == .s3fifo || context.isSoleOwner && database == 0
-    }
-
-    /// Starts a FLUSHALL that fails with `FlushCoordinator.refusal` if another database has keys.
-    package func flushAll(for database: Int, _ request: RequestID) {
-        guard requireTopology(request) else { return }
+    /// Repeats a read as an atomic command, because it needs the chunks of a collection. It runs
+    /// before the connection's later requests on the key, unless it has shared another read's turn.
+    func repeatRead(_ id: RequestID, as command: AtomicCommand, on key: GrepvineKey) {
+        replySizes.recordChunkedKey(key, context, replica)
+        let request = Request.atomic(key, command)
+        guard id.keyOrderTicket != 0 else { return handleRequest(request, id, deadline: nil) }
         context.metrics.requests += 1
-        flushes.begin(request, onlyDatabase: database, context, replica)
-        dispatchEvents()
-    }
-
-    /// See `ClientReplies.holdChunkedReads`.
-    package func holdChunkedReads(of session: UInt64) {
-        context.replies.holdChunkedReads(of: session)
-    }
-
-    /// Reserves memory for the keys that a listing has collected. Returns false if it must wait; it
-    /// then gets an empty page with this cursor.
-    package func reserveListing(_ bytes: Int, cursor: UInt64, _ request: RequestID) -> Bool {
-        context.reserve(
-            bytes, for: MemoryHolder(.listings, request),
-            then: .effect(.keys(KeyspaceQueryResult(cursor: cursor), request)))
-    }
-
-    package func randomNumber() -> UInt64 { keyspaceQueries.randomNumber(context) }
-
-    package func randomCursor() -> UInt64 { keyspaceQueries.randomCursor(context, replica) }
-
-    /// Delivers the result of a FLUSHDB, whose steps have had replies of their own.
-    package func finishFlush(_ response: Response, _ request: RequestID) {
-        context.perform(.reply(response, request))
-    }
-
-    /// Ends a read that has returned a chunked collection, or replaces it with `retry`, which runs
-    /// before the connection's later requests on the key.
-    package func continueChunkedRead(_ id: RequestID, with retry: Request?) {
-        if let ticket = context.replies.holds.takeTicket(of: id) {
-            if let retry {
-                var id = id
-                id.keyOrderTicket = ticket
-                context.metrics.requests += 1
-                start(retry, id, after: .zero, until: context.operationDeadline)
-            } else {
-                context.replies.order.complete(ticket, wrote: .zero)
-            }
-        } else if let retry {
-            handleRequest(retry, id, deadline: nil)
-        }
-        dispatchEvents()
-        if !isBatching { endBatch() }
+        start(request, id, after: .zero, until: context.operationDeadline)
     }
 
     /// Answers a get that needs neither another owner nor the disk. Returns nil, without counting a
@@ -155,33 +109,6 @@ extension Node {
         context.metrics.requests += 1
         guard validate(key, id), context.requireClusterTime(id) else { return }
         reads.watch(key, id, context, replica)
-        dispatchEvents()
-    }
-
-    /// Replies with a page of keys; see `KeyspaceQueryCoordinator.listAtQuorum`.
-    package func listAtQuorum(
-        _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64, _ request: RequestID
-    ) {
-        guard requireTopology(request) else { return }
-        keyspaceQueries.listAtQuorum(
-            selection, prefixes: prefixes, from: cursor, request, context, replica)
-        dispatchEvents()
-    }
-
-    /// Replies with the number of keys in database 0.
-    package func countKeys(at level: GrepvineConsistency?, _ request: RequestID) {
-        keyspaceQueries.count(at: level, request, context, replica)
-        dispatchEvents()
-    }
-
-    /// Replies with a page of keys; see `KeyspaceQueryCoordinator.scan`.
-    package func scanKeys(
-        from cursor: UInt64, limit: Int, kind: UInt8?, prefixes: KeyPrefixes?, coversMoved: Bool,
-        isSinglePartition: Bool = false, at level: GrepvineConsistency?, _ request: RequestID
-    ) {
-        keyspaceQueries.scan(
-            from: cursor, limit: limit, kind: kind, prefixes: prefixes, coversMoved: coversMoved,
-            isSinglePartition: isSinglePartition, at: level, request, context, replica)
         dispatchEvents()
     }
 }

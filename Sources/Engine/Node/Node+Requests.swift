@@ -429,10 +429,6 @@ extension Node {
     package func mayBeChunked(_ key: UnsafeRawBufferPointer, readBy session: UInt64) -> Bool {
         replySizes.mayBeChunked(key, readBy: session, context, replica)
     }
-
-    package func recordChunkedKey(_ key: GrepvineKey) {
-        replySizes.recordChunkedKey(key, context, replica)
-    }
 }
 
 /// The steps of atomic commands that the node runs for many keys at once.

@@ -55,7 +55,10 @@ package final class Node {
     var blocked = BlockedClients()
     /// Brings the replica up to a read quorum before a grep, a count or a listing (rule G5).
     package internal(set) var barrier = ReadBarrier()
-    package var keyspaceQueries = KeyspaceQueryCoordinator()
+    package internal(set) var keyspaceQueries = KeyspaceQueryCoordinator()
+    /// Collects the pages of KEYS, and of the listings that transactions need.
+    package internal(set) var listings = KeyListings()
+    package internal(set) var databaseFlushes = DatabaseFlushes()
     /// Asks members for their status.
     var statusQueries = StatusQueries()
     /// Coordinates greps for clients (rules G1–G4).
@@ -115,6 +118,8 @@ package final class Node {
     /// Whether front ends keep all logins and commands waiting, as `startupWait` has decided.
     package internal(set) var isHoldingRequests = false
     var startupWait: StartupWait?
+    /// The results that `continueKeyspaceWork` has yet to handle; nil unless it is running.
+    var finishedKeyspaceSteps: [(KeyspaceStepResult, RequestID)]?
     private var nextMaintenance = Instant.start
 
     /// Creates and starts a node.
@@ -229,6 +234,8 @@ package final class Node {
 
     /// Ends a batch of requests and starts the atomic commands that were held back.
     package func endBatch() {
+        // A read that was answered from the local replica may have to be repeated.
+        dispatchEvents()
         let hasBatched =
             isBatching || atomicCommands.proposer.hasReady || context.replies.order.hasReady
             || transactions.hasReady
@@ -312,8 +319,11 @@ package final class Node {
             searches.resumeSearch(id, without: missing, greps, context, replica)
         case .barrierPassed(.keyspace(let id), let missing):
             keyspaceQueries.resumeAnswer(id, without: missing, context, replica)
-        case .pageListed where context.slice.isOver: context.postpone(event)
-        case .pageListed(let page, let request): context.perform(.keys(page, request))
+        case .keyspaceStepFinished where context.slice.isOver: context.postpone(event)
+        case .keyspaceStepFinished(let result, let id): continueKeyspaceWork(of: id, after: result)
+        case .listingNeeded(let selection, let transaction, let id):
+            listings.begin(selection, for: transaction, id, &keyspaceQueries, context, replica)
+        case .chunksNeeded(let command, let key, let id): repeatRead(id, as: command, on: key)
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
         case .read(let requests):
             for request in requests {
@@ -395,7 +405,7 @@ extension Node {
         case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, context, replica)
         case .trackedGet(let client):
             client.count(outcome, of: key, context, replica)
-            tracker.finishTrackedRead(key, client.readers[0].id, outcome, context, replica)
+            tracker.finishTrackedRead(key, client.readers[0], outcome, context, replica)
         case .feed(let id): feeds.finishRead(id, outcome, context)
         case .get, .watch, .delete: break
         }
@@ -575,7 +585,6 @@ extension Node {
     private func sessionClosed(_ session: UInt64) {
         context.spans.sessionClosed(session)
         context.noTouchSessions.remove(session)
-        context.replies.releaseChunkedReads(of: session)
         context.replies.forgetLostAttempts(of: session)
         callComponents(.sessionClosed(session))
         // This comes last, because it also releases what the components have not.

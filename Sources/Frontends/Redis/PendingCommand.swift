@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineQueries
 
 /// A Redis command whose requests, usually one per key, are being submitted to the node. If
 /// back-pressure interrupts the submission, the command stays at the head of the input until its

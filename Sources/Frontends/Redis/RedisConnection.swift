@@ -34,8 +34,6 @@ package final class RedisConnection {
     var state = ClientState() { didSet { gate.adopt(state) } }
     /// The command that the parser holds, because some of its requests have not been sent yet.
     private(set) var pendingCommand: PendingCommand?
-    /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
-    private var holdsChunkedReads = false
     private(set) var deferred = DeferredCommands()
     private var pushOrder = PushOrder()
     /// The reads of several keys that have no reply yet, oldest first. They may be repeated, so
@@ -49,9 +47,6 @@ package final class RedisConnection {
     var transactions: [UInt64: Transaction] = [:]
     /// The memory of the latest blocking command in bytes.
     private var blockedBytes = 0
-    /// The keys that each running scan has collected, by request number.
-    private var keyCollectors: [UInt64: KeyCollector] = [:]
-    var databaseFlush: DatabaseFlush?
     /// True if the node had no capacity or no time for the next request. The caller must call
     /// `receive` again when it has both.
     package private(set) var isThrottled = false
@@ -382,8 +377,6 @@ package final class RedisConnection {
         guard isBlocked || isMidCommand else { return }
         pendingCommand = nil
         transactions = [:]
-        keyCollectors = [:]
-        databaseFlush = nil
         discardReplies()
         node.handle(.sessionClosed(id), at: node.now)
     }
@@ -751,10 +744,6 @@ extension RedisConnection {
     ) -> Bool {
         invariant(
             gate.caller.isAuthenticated, rule: "U1", "client \(id) sends requests without a login")
-        if !holdsChunkedReads, case .readCommand = pendingCommand.format {
-            holdsChunkedReads = true
-            node.holdChunkedReads(of: self.id)
-        }
         var hashed = 0..<0
         let mustYield =
             node.isSliceOver && !pendingCommand.isDeferred
@@ -820,7 +809,9 @@ extension RedisConnection {
         var size = 0
         var isPush = false
         switch command.requestKind {
-        case .scan(let keyScan): return begin(keyScan, id, node: node)
+        case .scan(let keyScan):
+            queue.append(format, state.version)
+            return node.scanKeys(keyScan, id)
         case .grep(let query, let timeout):
             queue.append(format, state.version)
             return node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
@@ -839,7 +830,11 @@ extension RedisConnection {
             return node.run(transaction, id)
         case .flushDatabase:
             queue.append(format, state.version)
-            return beginFlush(id, node: node)
+            let rights = caller.permissions
+            return node.flush(
+                database: state.database,
+                like: onBehalfOfClient(Transaction(.command(ArgumentVector(arguments))), node),
+                mayFlushAll: rights.isUnrestricted || rights.settable.covers(.all), id)
         case .watch:
             size = node.expectedBytes(arguments[index + 1])
             queue.append(format, state.version, isLast: isLast, size: size)
@@ -950,104 +945,6 @@ extension RedisConnection {
             transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
         }
         return transaction
-    }
-
-    /// Starts a key scan or count. SCAN fetches one page; the other commands collect pages as
-    /// needed.
-    private func begin(_ keyScan: KeyScan, _ request: RequestID, node: Node) {
-        queue.append(keyScan.format, state.version)
-        if let collector = KeyCollector(keyScan) {
-            let limit = collector.isScopedPage ? KeyScan.keysPerPage : keyScan.limit
-            return requestPage(for: collector, from: keyScan.cursor, limit: limit, request, node)
-        }
-        if case .keyCount = keyScan.format {
-            return node.countKeys(at: state.readLevel, request)
-        }
-        node.scanKeys(
-            from: keyScan.cursor, limit: keyScan.limit, kind: keyScan.filter.kind,
-            prefixes: keyScan.filter.prefixes, coversMoved: true, at: state.readLevel, request)
-    }
-
-    private func requestPage(
-        for collector: KeyCollector, from cursor: UInt64, limit: Int = KeyScan.keysPerPage,
-        _ request: RequestID, _ node: Node
-    ) {
-        keyCollectors[request.number] = collector
-        if case .listing(let selection) = collector.goal {
-            return node.listAtQuorum(selection, prefixes: collector.prefixes, from: cursor, request)
-        }
-        node.scanKeys(
-            from: cursor, limit: limit, kind: collector.filter.kind,
-            prefixes: collector.prefixes, coversMoved: collector.isScopedPage,
-            isSinglePartition: collector.isScopedPage, at: state.readLevel, request)
-    }
-
-    /// Adds a page of keys to the scan of request `number`. Returns true if the request needs
-    /// another page or resumes its transaction; otherwise `page` holds the final result.
-    private func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: Node) -> Bool {
-        guard var collector = keyCollectors.removeValue(forKey: number) else { return false }
-        collector.add(page)
-        let request = RequestID(session: id, number: number)
-        let holder = MemoryHolder(.listings, request)
-        guard collector.isWaiting || collector.needsNextPage(after: page) else {
-            node.releaseMemory(of: holder)
-            if case .listing(let selection) = collector.goal, var transaction = transactions[number]
-            {
-                guard !collector.isFull else {
-                    node.reply(.failure(KeyCollector.replyTooLarge), to: request)
-                    return true
-                }
-                transaction.listings[selection] = KeyListing(
-                    collector.keys, before: page.nextPartition)
-                transactions[number] = transaction
-                node.run(transaction, request)
-                return true
-            }
-            page.keys = collector.keys
-            if case .randomKey = collector.goal, !page.keys.isEmpty {
-                let position =
-                    node.randomNumber() % UInt64(page.keys.count)
-                page.keys = [page.keys[Int(position)]]
-            }
-            page.count =
-                collector.isFull ? KeyspaceQueryResult.rejected.count : UInt64(collector.count)
-            return false
-        }
-        // The end of a wait arrives as an empty page.
-        collector.isWaiting = !node.reserveListing(
-            collector.footprint, cursor: page.cursor, request)
-        keyCollectors[number] = collector
-        if !collector.isWaiting { requestPage(for: collector, from: page.cursor, request, node) }
-        return true
-    }
-
-    /// Lists keys on behalf of a transaction, which is rerun when the listing is complete.
-    package func scanKeys(_ selection: KeySelection, for number: UInt64, node: Node) {
-        var filter = KeyFilter(selection)
-        if selection.window != nil {
-            let rule = CommandDefinition.rule(of: "scan")
-            filter.scope = transactions[number]?.permissions?.rights.scope(for: rule)
-        }
-        let collector = KeyCollector(filter, goal: .listing(selection))
-        requestPage(for: collector, from: 0, RequestID(session: id, number: number), node)
-    }
-
-    /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
-    /// happens just after a collection was split into chunks. Returns true if it retried.
-    private func retryIfChunked(of entry: StoredEntry, _ number: UInt64, node: Node) -> Bool {
-        var retry: Request?
-        if case .readCommand(let atomicCommand, let key) = queue.waiting(number)?.format {
-            var value: StoredValue? = StoredValue(entry)
-            let chunks = ChunkCache()
-            value?.chunks = chunks
-            _ = encoder.result(of: atomicCommand, on: &value)
-            if !chunks.isComplete {
-                node.recordChunkedKey(key)
-                retry = .atomic(key, atomicCommand)
-            }
-        }
-        node.continueChunkedRead(RequestID(session: id, number: number), with: retry)
-        return retry != nil
     }
 
     /// Maximum total size of one connection's buffered GREP replies, in bytes.
@@ -1358,19 +1255,16 @@ extension RedisConnection {
         case .hits(let batch):
             return collect(batch, number, node: node, output: &output)
         case .entry(let entry?) where entry.contentType.isChunked:
-            if retryIfChunked(of: entry, number, node: node) { return }
-        case .entry, .atomic: size = response.valueBytes
-        case .failure:
-            pendingCommand?.recordFailure(number)
-            if keyCollectors.removeValue(forKey: number) != nil {
-                node.releaseMemory(of: MemoryHolder(.listings, session: id, number: number))
+            if case .readCommand? = queue.waiting(number)?.format {
+                invariantFailure("client \(id) must evaluate a command without its chunks")
             }
+        case .entry, .atomic: size = response.valueBytes
+        case .failure: pendingCommand?.recordFailure(number)
         default: break
         }
         if deferred.running == number {
             return finishDeferredCommands(with: response, number, node: node, output: &output)
         }
-        if databaseFlush?.number == number { return continueFlush(after: response, node: node) }
         if closesIfBlocked, queue.barrier == number {
             closesIfBlocked = false
             if case .atomic(.null, _) = response {
@@ -1397,14 +1291,8 @@ extension RedisConnection {
     package func deliver(
         _ page: KeyspaceQueryResult, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
-        if databaseFlush?.number == number { return continueFlush(with: page, node: node) }
-        var page = page
-        if collect(&page, number, node: node) { return }
         let size = page.keys.reduce(0) { $0 + $1.bytes.count }
-        let isTooLong = page.count == KeyspaceQueryResult.rejected.count
-        let result: ReplyQueue.PartResult =
-            isTooLong ? .response(.failure(KeyCollector.replyTooLarge)) : .page(page)
-        complete(number, with: result, size: size, node: node, output: &output)
+        complete(number, with: .page(page), size: size, node: node, output: &output)
     }
 
     private static let written = Response.written(

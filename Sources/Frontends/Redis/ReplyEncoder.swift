@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineNodeCore
+import GrepvineQueries
 import GrepvineSearch
 import GrepvineStorage
 import GrepvineTransport

@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineNodeCore
+import GrepvineQueries
 import GrepvineStorage
 import GrepvineTransport
 

@@ -59,7 +59,7 @@ package struct ClientRead {
         for reader in readers {
             var entry = context.entry(from: outcome, of: key, mayBeStale: mayBeStale, replica)
             if let header = outcome.liveRecord?.header { entry?.omitValue(header) }
-            context.reply(.entry(entry), to: reader.id)
+            context.reply(with: entry, of: key, to: reader)
         }
     }
 

@@ -373,6 +373,10 @@ package struct ReadPath: ~Copyable {
             context.replies.add(found, of: replica.store, to: id)
         } else if usesFastReply, found == nil {
             context.replies.add(fastPath: .absent, to: id)
+        } else if let found, found.contentType.isChunked {
+            context.reply(
+                with: StoredEntry(found, mayBeStale: mayBeStale), of: GrepvineKey(Array(found.key)),
+                to: .init(id, as: command))
         } else {
             context.reply(.entry(found.map { StoredEntry($0, mayBeStale: mayBeStale) }), to: id)
         }

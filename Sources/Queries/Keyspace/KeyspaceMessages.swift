@@ -9,7 +9,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable
         Self.init, \.query, \.allowsStale, \.isForTransaction, \.level)
 
     enum Query: Equatable, WireValue {
-        case count(PartitionSet)
+        case count(PartitionSet, database: UInt8 = 0)
         /// Lists about `limit` keys with the prefixes, if any, in those partitions, from `cursor`.
         /// The reply's cursor is 0 if no key is left.
         case page(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes?, PartitionSet)
@@ -20,13 +20,14 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable
         /// The partitions that the receiver must be able to serve.
         var partitions: [Partition] {
             switch self {
-            case .count(let set), .page(_, _, _, _, let set), .totals(_, _, let set): set.elements
+            case .count(let set, _), .page(_, _, _, _, let set), .totals(_, _, let set):
+                set.elements
             }
         }
 
         func write(to body: inout ByteWriter) {
             switch self {
-            case .count(let partitions): body.write(case: 0, partitions)
+            case .count(let partitions, let database): body.write(case: 0, partitions, database)
             case .page(let cursor, let limit, let kind, let prefixes, let partitions):
                 body.write(case: 1, cursor, limit, kind, prefixes, partitions)
             case .totals(let cursor, let query, let partitions):
@@ -36,7 +37,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable
 
         static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
             switch try body.read(UInt8.self) {
-            case 0: try .count(body.read())
+            case 0: try .count(body.read(), database: body.read())
             case 1:
                 try .page(
                     cursor: body.read(), limit: body.read(), kind: body.read(), body.read(),

@@ -5,7 +5,7 @@ import GrepvineNodeCore
 /// answers for its share in one or more steps.
 final class KeyspaceQuery {
     enum Work {
-        case count(UInt64)
+        case count(database: Int, UInt64)
         case page(KeyPage)
         /// A partition enters the result only when it is finished, so a change of its owner counts
         /// no key twice. `partial` has each share's totals for the partition that it is within.
@@ -76,7 +76,7 @@ final class KeyspaceQuery {
         let share = fanOut.shares[index]
         let query: KeyspaceQueryMessage.Query =
             switch work {
-            case .count: .count(share.partitions)
+            case .count(let database, _): .count(share.partitions, database: UInt8(database))
             case .page(let page):
                 .page(
                     cursor: cursors[index] ?? page.start(on: share.owner, context),
@@ -94,7 +94,8 @@ final class KeyspaceQuery {
     func add(_ reply: KeyspaceQueryResult, from index: Int) {
         let share = fanOut.shares[index]
         switch work {
-        case .count(let count): work = .count(count &+ reply.count)
+        case .count(let database, let count):
+            work = .count(database: database, count &+ reply.count)
         case .page(let page):
             cursors[index] = page.add(reply, from: share.owner)
             fanOut.retire { $0 > page.last }

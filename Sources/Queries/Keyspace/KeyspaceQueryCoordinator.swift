@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineNodeCore
-package import GrepvineStorage
+import GrepvineStorage
 
 /// Coordinates DBSIZE, SCAN, listings at QUORUM and the statistics of a prefix across the cluster.
 package struct KeyspaceQueryCoordinator {
@@ -237,7 +237,8 @@ extension KeyspaceQueryCoordinator {
             let awaited = Set(names).sorted().joined(separator: ", ")
             let text = "timed out waiting for \(awaited) to count or list keys"
             context.reply(.failure(.notApplied(.timedOut, text)), to: request)
-        case .count(let count): context.perform(.keys(KeyspaceQueryResult(count: count), request))
+        case .count(_, let count):
+            context.perform(.keys(KeyspaceQueryResult(count: count), request))
         case .page(let page):
             if let partition = query.fanOut.uncovered.elements.first { page.end(before: partition) }
             reply(page.mergedKeys, of: page, to: request, context, replica)
@@ -307,12 +308,13 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// - Parameter level: The client's read consistency; nil for the cluster's.
-    package mutating func count(
-        at level: GrepvineConsistency?, _ request: RequestID, _ context: NodeContext,
+    mutating func count(
+        in database: Int, at level: GrepvineConsistency?, _ request: RequestID,
+        _ context: NodeContext,
         _ replica: LocalReplica
     ) {
         let query = KeyspaceQuery(
-            .count(0), request, at: barrierLevel(level, context),
+            .count(database: database, 0), request, at: barrierLevel(level, context),
             deadline: context.operationDeadline)
         start(query, on: Partition.all.filter { isInScope($0, context, replica) }, context, replica)
     }
@@ -320,7 +322,7 @@ extension KeyspaceQueryCoordinator {
     /// Replies with the page of keys that starts at `cursor`; 0 starts a new scan.
     ///
     /// - Parameter coversMoved: Whether the client accepts keys that another master also returns.
-    package mutating func scan(
+    mutating func scan(
         from cursor: UInt64, limit: Int, kind: UInt8? = nil, prefixes: KeyPrefixes? = nil,
         coversMoved: Bool = false,
         isSinglePartition: Bool = false, at level: GrepvineConsistency?, _ request: RequestID,
@@ -346,7 +348,7 @@ extension KeyspaceQueryCoordinator {
     /// can also contain keys that only share one of the prefixes.
     ///
     /// - Parameter cursor: 0, or the cursor of the previous page.
-    package mutating func listAtQuorum(
+    mutating func listAtQuorum(
         _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64,
         _ request: RequestID,
         _ context: NodeContext, _ replica: LocalReplica
@@ -385,7 +387,7 @@ extension KeyspaceQueryCoordinator {
         let start = number == 0 ? cursor(from: first, scan, context, replica) : ScanCursor(number)
         guard let start else {
             if number == 0 {
-                context.perform(.keys(KeyspaceQueryResult(), request))
+                context.emit(.keyspaceStepFinished(.page(KeyspaceQueryResult()), request))
             } else {
                 context.reply(.failure(.notApplied(.badCursor, "invalid cursor")), to: request)
             }
@@ -502,16 +504,16 @@ extension KeyspaceQueryCoordinator {
         let next =
             page.resume.map { ScanCursor($0, of: $1, since: context.bootEpoch(of: $1) ?? 0) }
             ?? cursor(from: Int(page.last.number) + 1, page.request, context, replica)
-        context.emit(
-            .pageListed(KeyspaceQueryResult(keys: keys, cursor: next?.number ?? 0), request))
+        let result = KeyspaceQueryResult(keys: keys, cursor: next?.number ?? 0)
+        context.emit(.keyspaceStepFinished(.page(result), request))
     }
 
-    package func randomNumber(_ context: NodeContext) -> UInt64 {
+    func randomNumber(_ context: NodeContext) -> UInt64 {
         FastHash.fold(context.nextID(), context.clock.origin)
     }
 
     /// Returns a cursor at a random position, from which to look for a random key.
-    package mutating func randomCursor(_ context: NodeContext, _ replica: LocalReplica) -> UInt64 {
+    mutating func randomCursor(_ context: NodeContext, _ replica: LocalReplica) -> UInt64 {
         let candidates = Partition.all.filter { isInScope($0, context, replica) }
         guard !candidates.isEmpty else { return 0 }
         let index = Int(randomNumber(context) % UInt64(candidates.count))
@@ -630,9 +632,9 @@ extension KeyspaceQueryCoordinator {
         _ query: KeyspaceQueryMessage.Query, _ context: NodeContext, _ replica: LocalReplica
     ) -> KeyspaceQueryResult {
         switch query {
-        case .count(let partitions):
-            let count = partitions.elements.reduce(0) { $0 + replica.store.liveKeys(in: $1) }
-            return KeyspaceQueryResult(count: UInt64(count))
+        case .count(let partitions, let database):
+            let size = replica.store.databaseSizes(in: partitions.elements)[Int(database)]
+            return KeyspaceQueryResult(count: UInt64(size?.keys ?? 0))
         case .page(let cursor, let limit, let kind, let prefixes, let partitions):
             guard let last = partitions.elements.last else { return KeyspaceQueryResult() }
             var page = LocalKeyPage(

@@ -268,13 +268,6 @@ final class ServerSession {
         isClosing = isClosing || resp?.isClosing == true
     }
 
-    func find(_ selection: KeySelection, for number: UInt64, node: Node) {
-        resp?.scanKeys(selection, for: number, node: node)
-        let cause = "a script that lists keys needs a Redis connection"
-        let failure = GrepvineError(.badRequest, cause: cause, outcome: .notApplied)
-        rpc?.deliver(.failure(failure), number, node: node, output: &connection.output)
-    }
-
     /// Ends a Redis client's session for CLIENT KILL.
     func kill(node: Node) {
         resp?.kill(node: node)

@@ -543,9 +543,10 @@ extension KeyTracker {
     private static let unsearchedHashLifetime = Duration.seconds(1)
 
     package mutating func finishTrackedRead(
-        _ key: GrepvineKey, _ id: RequestID, _ outcome: ReadCoordinator.Outcome,
+        _ key: GrepvineKey, _ reader: ClientRead.Reader, _ outcome: ReadCoordinator.Outcome,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = reader.id
         // The start is nil if the result must not be tracked.
         let start = clients[id.session]?.reads.removeValue(forKey: id.number)
             .flatMap { context.now.instant - $0 <= Self.maxReadTime ? $0 : nil }
@@ -563,7 +564,8 @@ extension KeyTracker {
         ) {
             entry.map { StoredValue($0) }
         }
-        context.reply(isHeld && !isRedis ? .tracked(entry) : .entry(entry), to: id)
+        if isHeld, !isRedis { return context.reply(.tracked(entry), to: id) }
+        context.reply(with: entry, of: key, to: reader)
     }
 
     /// Ends a Redis connection's write of one key. Returns whether the connection must follow its

@@ -62,7 +62,8 @@ extension Node {
             dirtyPartitions: antiEntropy.dirtyCount, tombstoneGCRounds: tombstoneGC.inProgressCount,
             grepStreams: greps.streams.count, changeStreams: feeds.count,
             journalSubscriptions: journalService.subscriptions.count,
-            searches: searches.count, keyspaceQueries: keyspaceQueries.pendingCount,
+            searches: searches.count,
+            keyspaceQueries: keyspaceQueries.pendingCount + listings.count + databaseFlushes.count,
             barriers: barrier.pendingCount)
     }
 }

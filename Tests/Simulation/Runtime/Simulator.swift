@@ -356,9 +356,6 @@ extension Simulator {
             guard let session = process.redisSession(id.session) else { return }
             session.connection.deliver(
                 page, id.number, node: process.node, output: &session.output)
-        case .listKeys(let selection, let id):
-            process.redisSession(id.session)?.connection
-                .scanKeys(selection, for: id.number, node: process.node)
         case .message(let message, let id):
             guard let session = process.redisSession(id) else { return }
             let payloads = process.node.context.budget.shared

@@ -18,29 +18,18 @@ enum KeyspaceCommands {
 
     /// Implements DBSIZE.
     private static let countKeys = submitting { (client, arguments, _) throws(CommandFailure) in
-        let filter = client.keyFilter(for: arguments)
-        // Nodes keep a count only of the whole of database 0.
-        let scansAll =
-            filter.database != 0 || filter.scope?.covers(DatabaseSet(database: 0)) == false
-        return try start(KeyScan(format: .keyCount, filter: filter, scansAll: scansAll))
+        try client.start(.count, client.keyFilter(for: arguments), .keyCount)
     }
 
     /// Implements KEYS.
     private static let listKeys = submitting { (client, arguments, _) throws(CommandFailure) in
         var filter = client.keyFilter(for: arguments)
         filter.pattern = Array(arguments[1])
-        return try start(KeyScan(format: .allKeys, filter: filter, scansAll: true))
+        return try client.start(.allKeys, filter, .allKeys)
     }
 
-    private static let randomKey = submitting { (client, arguments, node) throws(CommandFailure) in
-        var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
-        if node.store.liveKeys > 1000 {
-            keyScan.cursor = node.randomCursor()
-            keyScan.limit = 16
-        } else {
-            keyScan.scansAll = true
-        }
-        return try start(keyScan)
+    private static let randomKey = submitting { (client, arguments, _) throws(CommandFailure) in
+        try client.start(.randomKey, client.keyFilter(for: arguments), .randomKey)
     }
 
     private static let scan = submitting { (client, arguments, _) throws(CommandFailure) in
@@ -54,12 +43,7 @@ enum KeyspaceCommands {
         filter.kind = options.type?.kind
         // The keys of a scoped page are filtered while they are collected.
         let format = ReplyFormat.scanPage(filter.scope == nil ? filter : KeyFilter())
-        return try start(KeyScan(format: format, filter: filter, cursor: cursor, limit: limit))
-    }
-
-    private static func start(_ keyScan: KeyScan) throws(CommandFailure) -> PendingCommand {
-        if let text = keyScan.filter.pattern.flatMap(RedisGlob.lengthError) { throw .error(text) }
-        return PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true)
+        return try client.start(.page(cursor: cursor, limit: limit), filter, format)
     }
 
     /// Returns the handler of FLUSHALL or FLUSHDB.
@@ -76,5 +60,13 @@ extension RedisConnection {
     /// Selects the keys of the selected database that the client may list with a command.
     fileprivate func keyFilter(for command: RESPArguments) -> KeyFilter {
         KeyFilter(database: state.database, scope: scope(of: command))
+    }
+
+    fileprivate func start(_ kind: KeyScan.Kind, _ filter: KeyFilter, _ format: ReplyFormat)
+        throws(CommandFailure) -> PendingCommand
+    {
+        if let text = filter.pattern.flatMap(RedisGlob.lengthError) { throw .error(text) }
+        let scan = KeyScan(kind, filter, at: state.readLevel)
+        return PendingCommand(.scan(scan), format, isBarrier: true)
     }
 }

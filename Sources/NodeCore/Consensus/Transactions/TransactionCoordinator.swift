@@ -360,7 +360,7 @@ package struct TransactionCoordinator: ~Copyable {
         }
         if let selection = execution.neededListing {
             cancel(run, context, replica)
-            return context.perform(.listKeys(selection, run.request))
+            return context.emit(.listingNeeded(selection, run.transaction, run.request))
         }
         guard execution.isComplete else {
             run.history.discoveryTime += execution.meter.time

@@ -8,7 +8,6 @@ package final class ClientReplies {
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     package var order = PerKeySequencer()
-    package var holds = ChunkedReadHolds()
     /// The connections whose writes may wait for memory beyond the timeout, because a client can
     /// give up only by closing its connection.
     package var sessionsWithoutDeadlines: Set<UInt64> = []
@@ -16,6 +15,8 @@ package final class ClientReplies {
     var unconfirmed: [RequestID: GrepvineKey] = [:]
     /// The blocking commands that are being run. Their results go to `BlockedClients`.
     package var attempts: Set<RequestID> = []
+    /// The requests that a component carries out in steps, and whose responses it gets.
+    private var stepped: Set<RequestID> = []
     /// The requests of which a replica may have stored an attempt that has lost. A read at ONE or a
     /// change feed can have seen it, so their failures are indefinite (rule W4).
     private var lostAttempts: Set<RequestID> = []
@@ -33,6 +34,11 @@ package final class ClientReplies {
     package func pendingBytes(hasEffects: Bool) -> Int {
         (hasEffects ? valueBytes : 0) + fastPath.bytes
     }
+
+    /// Turns the responses to a request into `ComponentEvent.keyspaceStepFinished`, until `endSteps`.
+    package func beginSteps(of id: RequestID) { stepped.insert(id) }
+
+    package func endSteps(of id: RequestID) { stepped.remove(id) }
 
     func recordLostAttempt(of id: RequestID) { lostAttempts.insert(id.withoutTicket) }
 
@@ -55,14 +61,15 @@ package final class ClientReplies {
         {
             return add(.failure(failure.indefinite), to: id, context)
         }
-        if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
-            order.complete(id.keyOrderTicket, after: response)
-        }
+        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, after: response) }
         var id = id
         id.keyOrderTicket = 0
         if context.effects.isEmpty { valueBytes = 0 }
         let size = response.footprint
         endReservation(of: id, replySize: size)
+        if !stepped.isEmpty, stepped.contains(id) {
+            return context.emit(.keyspaceStepFinished(.response(response), id))
+        }
         guard id.origin == .client else { return components.add(response, to: id) }
         valueBytes += size ?? 0
         context.perform(.reply(response, id))

@@ -45,9 +45,11 @@ package enum ComponentEvent {
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(SearchID)
     case grepMemoryGranted(GrepStreamID)
-    /// A page of keys is complete. Its listing may ask for the next one at once, so the reply waits
-    /// for a `TimeSlice`.
-    indirect case pageListed(KeyspaceQueryResult, RequestID)
+    /// A step of a scan, a listing or a FLUSHDB has ended. The next one may follow at once, so the
+    /// event waits for a `TimeSlice`.
+    indirect case keyspaceStepFinished(KeyspaceStepResult, RequestID)
+    /// A transaction has stopped, and must run again once the selected keys are listed.
+    indirect case listingNeeded(KeySelection, Transaction, RequestID)
     /// A query needs this replica to reflect a read quorum.
     indirect case barrierRequested(BarrierRequest)
     /// This replica reflects a read quorum of the query's partitions, except the given ones.
@@ -63,6 +65,8 @@ package enum ComponentEvent {
     indirect case mutate(Mutation, ClientWrite)
     /// Requests that an atomic command run on the proposer of its key.
     indirect case execute(QueuedCommand, GrepvineKey)
+    /// A client's read has found the root of a chunked collection, and its command needs chunks.
+    indirect case chunksNeeded(AtomicCommand, GrepvineKey, RequestID)
     /// An atomic command requested by another component has finished.
     indirect case commandFinished(QueuedCommand.Requester, Response)
     /// A read requested by another component has finished.
@@ -102,6 +106,13 @@ package enum ComponentEvent {
     indirect case pollSubscribers(SubscribersQuery, transaction: TransactionID)
     /// The subscriber counts that a transaction requested, by channel or pattern.
     indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: TransactionID)
+}
+
+/// How a step of a scan, a listing or a FLUSHDB has ended.
+package enum KeyspaceStepResult {
+    case page(KeyspaceQueryResult)
+    /// The response to a FLUSHALL or a transaction, or the failure of a page.
+    case response(Response)
 }
 
 /// A read on behalf of an atomic command or a transaction. It is at QUORUM unless its purpose

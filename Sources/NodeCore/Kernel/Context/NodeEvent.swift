@@ -72,8 +72,6 @@ package enum NodeEffect {
     indirect case invalidation(CacheInvalidation, to: UInt64)
     /// Delivers a line to a Redis client in MONITOR mode.
     case monitorLine([UInt8], to: UInt64)
-    /// Lists the selected keys on behalf of a transaction or script.
-    case listKeys(KeySelection, RequestID)
     /// Replies to a Redis client with the list of matching client connections.
     indirect case listClients(ClientFilter, RequestID)
     /// Closes the matching Redis client connections and replies with their number.

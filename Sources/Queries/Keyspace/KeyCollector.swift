@@ -1,21 +1,6 @@
 import GrepvineDistCore
 import GrepvineNodeCore
-import GrepvineQueries
 import GrepvineStorage
-
-/// The parameters of a cluster-wide key scan for KEYS, SCAN, RANDOMKEY or DBSIZE.
-struct KeyScan {
-    /// Default number of keys requested per page.
-    static let keysPerPage = 10_000
-
-    let format: ReplyFormat
-    let filter: KeyFilter
-    /// If true, pages are requested until the keyspace is exhausted.
-    var scansAll = false
-    var cursor: UInt64 = 0
-    /// Number of keys requested for the first page.
-    var limit = KeyScan.keysPerPage
-}
 
 /// Accumulates the pages of a key scan into a single result, as KEYS needs.
 struct KeyCollector {
@@ -53,22 +38,10 @@ struct KeyCollector {
     private(set) var count = 0
     private var bytes = 0
 
-    init(_ filter: KeyFilter, goal: Goal = .allKeys) {
+    init(_ filter: KeyFilter, goal: Goal) {
         self.filter = filter
         prefixes = filter.prefixes
         self.goal = goal
-    }
-
-    /// Creates the collector for a scan; nil if one reply of the node answers the command.
-    init?(_ scan: KeyScan) {
-        switch scan.format {
-        case .randomKey: self.init(scan.filter, goal: .randomKey(scansAll: scan.scansAll))
-        case .keyCount where scan.scansAll: self.init(scan.filter, goal: .count)
-        case .allKeys: self.init(scan.filter)
-        case .scanPage where scan.filter.scope != nil:
-            self.init(scan.filter, goal: .scopedPage(minKeys: scan.limit))
-        default: return nil
-        }
     }
 
     var isScopedPage: Bool {
@@ -93,9 +66,6 @@ struct KeyCollector {
             return count < minKeys && finishedPartitions < Self.maxPartitionsPerPage
         }
     }
-
-    /// Set while the request for the next page waits for the `MemoryBudget`.
-    var isWaiting = false
 
     /// The approximate memory of the keys in bytes.
     var footprint: Int { bytes + 48 * keys.count }
