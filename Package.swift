@@ -69,8 +69,9 @@ let below: [Target.Dependency] = [
 let nodeCore = below + ["GrepvineScan", "GrepvineNodeCore"]
 let features = nodeCore + ["GrepvineQueries", "GrepvineServices"]
 let engine = features + ["GrepvineEngine", "GrepvineReports"]
+let frontends = engine + ["GrepvineFrontends", "GrepvineHTTP"]
 /// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
-let nodeModules = engine + ["GrepvineFrontends", "GrepvineHTTP"]
+let nodeModules = frontends + ["GrepvineSessions"]
 
 /// The pkg-config name of msgpack-c, which locates Homebrew's copy. On Linux the name depends on
 /// the version, so the default search paths are used and the header selects the library to link.
@@ -145,6 +146,7 @@ let package = Package(
         library("Engine", features, with: requestFlags),
         library("Frontends", engine, with: requestFlags),
         library("HTTP", engine + ["GrepvineCompression"]),
+        library("Sessions", frontends, with: requestFlags),
         library("Scripting", nodeCore + ["CLua"], with: uncheckedAccess),
         library(
             "Server", nodeModules + ["Grepvine", "CPOSIX", "CLinux", "COpenSSL"],

@@ -6,6 +6,7 @@ import GrepvineFrontends
 import GrepvineNodeCore
 import GrepvineScan
 import GrepvineServices
+import GrepvineSessions
 import GrepvineStorage
 package import GrepvineTransport
 import Synchronization
@@ -40,7 +41,7 @@ public final class GrepvineServer: @unchecked Sendable {
     /// Work that another thread posts for the event loop.
     typealias Command = @Sendable (GrepvineServer) -> Void
 
-    var node: Node
+    var node: Node { didSet { sessions.node = node } }
     var poller: Poller
     var log: LogWriter
     var listeners: Listeners
@@ -76,41 +77,18 @@ public final class GrepvineServer: @unchecked Sendable {
     var nextLoan = Instant.start
     /// Until when only peers and quick requests are served, after a long command.
     private var restEnd = Instant.start
-    var eviction = ClientEviction()
-    var nextMemoryCheck = Instant.start
     /// The number of connections with TLS, as of the last periodic tasks.
     var encryptedSessionCount = 0
     /// The subscribers whose socket buffers have been enlarged.
     var enlargedSockets: Set<UInt64> = []
-    var sessions: [UInt64: ServerSession] = [:]
-    /// The session that received the last reply, cached because consecutive replies often go to the
-    /// same session.
-    var lastRepliedSession: ServerSession?
-    /// Replies to plain GETs and SETs (the fast path), taken from the node for delivery to their
-    /// sessions.
-    private var fastPathReplies = FastPathReplies()
+    let sessions: SessionTable
     var links: [NodeID: PeerLink] = [:]
     var peerArrivals: [NodeID: PeerArrival] = [:]
     /// Injects faults into peer traffic; nil without `--enable-chaos`.
     var faultFilter: FaultFilter?
     var addressBook = AddressBook()
-    var dirtySessions: [ServerSession] = []
-    /// Whether a session processed more input while output was being flushed.
-    private var hasResumed = false
-    /// Number of event loop iterations so far.
-    private var iteration: UInt64 = 0
     var turns = TurnMonitor()
-    /// Sessions with remaining work, to be resumed in the next iteration.
-    var runnableSessions: [ServerSession] = []
-    /// FIFO queue of sessions whose next command waits for the node to have capacity.
-    private var throttledSessions: [ServerSession] = []
-    /// Redis sessions that received input in this iteration. `prefetches` lists the keys that their
-    /// commands access.
-    var sessionsWithInput: [ServerSession] = []
-    var prefetches: [RecordStore.Prefetch] = []
     var lastSessionID: UInt64 = 1 << 16
-    /// Records Redis clients' commands for MONITOR and SLOWLOG.
-    let commandLog = CommandMonitoring()
     /// The effective client limit: `maxConnections`, or less if the file descriptor limit is too
     /// low.
     var clientLimit = 0
@@ -120,7 +98,6 @@ public final class GrepvineServer: @unchecked Sendable {
     var previousRequestCount: UInt64 = 0
     /// Total bytes received and sent on connections that have been closed.
     var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
-    var peerSessionCount = 0
     var nextPeriodicTasks = Instant.start
     /// When to resume accepting connections after a shortage.
     var acceptResumeTime: Instant?
@@ -247,10 +224,12 @@ public final class GrepvineServer: @unchecked Sendable {
         var seeded = configuration.node
         seeded.secret = SipHash.Key(
             low: .random(in: .min ... .max), high: .random(in: .min ... .max))
-        node = Node(
+        let node = Node(
             configuration: seeded, state: loadState,
             seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
             persisted: loaded?.contents)
+        self.node = node
+        sessions = SessionTable(node, clientTimeout: configuration.clientTimeout)
         node.context.slice.clock = SystemClock.coarseTime
         try disk?.open(node, now: now.instant)
         startTracing()
@@ -377,7 +356,7 @@ public final class GrepvineServer: @unchecked Sendable {
             node.handle(.executed(execution, id), at: now)
         }
         for session in (coldReadThread?.takeReports() ?? []).compactMap({ sessions[$0] }) {
-            resumeAfterColdRead(session)
+            sessions.coldValuesLoaded(for: session)
         }
         for result in credentialThread.takeReports() { node.handle(.credentials(result), at: now) }
         for (response, id) in decodeThread.takeReports() {
@@ -408,8 +387,8 @@ public final class GrepvineServer: @unchecked Sendable {
         transactionThread.stop()
         freeThread.stop()
         compressionThread.stop()
-        for session in sessions.values { session.connection.close() }
-        sessions = [:]
+        for session in sessions.all { session.connection.close() }
+        sessions.removeAll()
         inProcessSessions = [:]
         links = [:]
         listeners.close()
@@ -451,7 +430,7 @@ public final class GrepvineServer: @unchecked Sendable {
     }
 }
 
-/// Round-robin scheduling of sessions whose input cannot be processed in one loop iteration.
+/// The order of work in an iteration of the event loop.
 extension GrepvineServer {
     /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
     /// output.
@@ -462,13 +441,13 @@ extension GrepvineServer {
             min(nextShutdownStep, faultFilter?.nextDue ?? .distantFuture))
         let isResting = now.instant < restEnd
         let timeout: Duration =
-            isResting && runnableSessions.isEmpty
-            ? .milliseconds(1) : hasWork ? .zero : due - now.instant
+            isResting && !sessions.hasRunnable
+            ? .milliseconds(1) : sessions.hasWork ? .zero : due - now.instant
         let isLent = !inProcessSessions.isEmpty || transactionThread.isRunning
         if isLent { lendNodeIfAwaited() }
         let count: Int
         do throws(SocketError) {
-            if !isLent || hasWork || stopDeadline != nil {
+            if !isLent || sessions.hasWork || stopDeadline != nil {
                 count = try poller.wait(timeout: timeout)
             } else {
                 count = try pollLendingNode(until: due)
@@ -478,7 +457,7 @@ extension GrepvineServer {
             return halt("the event loop cannot wait for events: \(error.reason)")
         }
         now = node.advanceClock(SystemClock.now())
-        iteration += 1
+        sessions.beginTurn()
         turns.begin(at: now.instant, coarseTime: SystemClock.coarseTime())
         let requests = node.metrics.requests
         let frames = node.metrics.frames
@@ -499,14 +478,16 @@ extension GrepvineServer {
 
     /// Handles the poller's events, and all that is due.
     private func runTurn(events count: Int, isResting: Bool) {
-        let hadBacklog = isResting || hasBacklog
+        let hadBacklog = isResting || sessions.hasBacklog
         if hadBacklog { node.context.slice.finish() } else { node.context.slice.begin() }
         if faultFilter != nil { releaseDelayedTraffic() }
         for index in 0..<count { handleReadiness(poller[index]) }
         if isKilled { return }
         finish(.input)
-        executeReadCommands()
-        if hasWork { resumeQueuedSessions() }
+        // With a write-ahead log, replies are sent later in the loop iteration, so that the records
+        // of all sessions are written to the log together.
+        sessions.executePrepared(repliesEarly: disk == nil) { flush($0) }
+        if sessions.hasWork { sessions.resumeRunnable() }
         finish(.commands)
         if node.nextWake <= now.instant {
             node.handle(.wake, at: now)
@@ -531,47 +512,11 @@ extension GrepvineServer {
         turns.finish(phase, coarseTime: SystemClock.coarseTime())
     }
 
-    /// Whether a session can make progress without waiting for I/O.
-    var hasWork: Bool {
-        // Calling `canGrant` copies the budget, which `hasWaiters` avoids.
-        !runnableSessions.isEmpty || hasBacklog
-            || node.context.budget.hasWaiters && node.context.budget.canGrant
-    }
-
-    func enqueue(_ session: ServerSession, in queue: inout [ServerSession]) {
-        guard !session.isQueued else { return }
-        session.isQueued = true
-        queue.append(session)
-    }
-
-    /// Resumes the sessions that had work left after the last loop iteration.
-    private func resumeQueuedSessions() {
-        node.endBatch()
-        for session in exchange(&runnableSessions, with: []) {
-            session.isQueued = false
-            markDirty(session)
-        }
-    }
-
-    /// Queues a session that waits for capacity or for a time slice. The longer its last turn took,
-    /// the more sessions may overtake it.
-    func throttle(_ session: ServerSession) {
-        guard !session.isQueued else { return }
-        let delay = 2 * session.turn.length * Int64(throttledSessions.count + 1)
-        session.turn.rank = now.instant.nanoseconds + delay
-        enqueue(session, in: &throttledSessions)
-    }
-
-    /// Whether sessions or the node wait only for a time slice (docs/design/node.md).
-    private var hasBacklog: Bool {
-        !node.context.slice.deferred.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
-    }
-
     /// Gives the time slice to the backlog and to the work that has waited for memory. A long
     /// overrun is followed by a rest, in which the delayed requests complete their round trips.
     private func runSlowWork(inNewSlice: Bool) {
         if inNewSlice { node.context.slice.begin() }
-        if hasBacklog { serveBacklog() }
+        if sessions.hasBacklog { serveBacklog() }
         balanceMemory()
         let rest = -node.context.slice.remaining / 8
         guard rest > 2 * TimeSlice.length else { return }
@@ -580,41 +525,10 @@ extension GrepvineServer {
 
     /// The sessions and the node's postponed work go first alternately.
     private func serveBacklog() {
-        if iteration % 2 == 0 { resumeThrottledSessions() }
+        if sessions.turnCount % 2 == 0 { sessions.resumeThrottled() }
         if !node.context.slice.deferred.isEmpty { node.handle(.wake, at: now) }
-        if iteration % 2 == 1 { resumeThrottledSessions() }
+        if sessions.turnCount % 2 == 1 { sessions.resumeThrottled() }
         drainEffects()
-    }
-
-    private func resumeThrottledSessions() {
-        throttledSessions.sort { $0.turn.rank < $1.turn.rank }
-        var served = 0
-        let waiting = throttledSessions.count
-        while served < waiting, node.canAcceptRequests, !node.isSliceOver {
-            let session = throttledSessions[served]
-            served += 1
-            session.isQueued = false
-            guard session.connection.descriptor >= 0 else { continue }
-            let remaining = node.context.slice.remaining
-            session.receive(node: node)
-            session.turn.length = min(max(0, remaining - node.context.slice.remaining), 1 << 32)
-            trackPartialInput(session)
-            if session.isThrottled { throttle(session) }
-            markDirty(session)
-        }
-        throttledSessions.removeFirst(served)
-    }
-
-    /// Resumes the commands that backpressure left in a session's input. This happens at most once
-    /// per loop iteration, so that one fast client cannot starve the others.
-    func resume(_ session: ServerSession) {
-        guard session.canResume, session.lastResumedIteration != iteration else { return }
-        if session.hasYielded, !reserveInput(of: session) { return }
-        session.lastResumedIteration = iteration
-        // The commands may queue frames for peers, which need another pass of `drainEffects`.
-        hasResumed = true
-        session.receive(node: node)
-        trackPartialInput(session)
     }
 }
 
@@ -624,50 +538,8 @@ extension GrepvineServer {
     /// when they are in memory.
     func read(_ values: [ColdValueLocation], for session: ServerSession) {
         node.metrics.coldReads += UInt64(values.count)
-        if coldReadThread?.post((session.id, values)) != true { resumeAfterColdRead(session) }
-    }
-
-    private func resumeAfterColdRead(_ session: ServerSession) {
-        session.coldValuesLoaded()
-        enqueue(session, in: &runnableSessions)
-    }
-}
-
-/// Lingering close, which ensures that a client receives its last reply.
-extension GrepvineServer {
-    /// How long to wait for a client to close its end after the server has shut down sending.
-    private static let lingerTimeout = Duration.seconds(2)
-
-    /// Shuts down sending after the last reply, and waits up to `lingerTimeout` for the client to
-    /// close. Closing while the client is still sending would cause a TCP reset, which can discard
-    /// that reply.
-    func beginLingeringClose(_ session: ServerSession) {
-        guard session.lingerDeadline == nil else { return }
-        guard session.link == nil, stopDeadline == nil || session.frontend == .resp else {
-            return closeSession(session)
-        }
-        session.lingerDeadline = now.instant + Self.lingerTimeout
-        discardInput(.wouldBlock, of: session)
-        session.connection.finishSending()
-        session.isReading = true
-        session.interest = [.read, .edgeTriggered]
-        // Registering the socket again makes edge-triggered epoll report data that has already
-        // arrived.
-        rearm(session)
-    }
-
-    /// Drops input during a lingering close. Many HTTP clients read only after their upload, so
-    /// each byte extends the wait by a millisecond, until the idle timeout closes the connection.
-    func discardInput(_ outcome: Connection.FillResult, of session: ServerSession) {
-        let extra = Duration.milliseconds(session.connection.input.count)
-        session.connection.input.removeAll()
-        if let deadline = session.lingerDeadline, session.idleSince != nil, !session.isOverflow {
-            let latest = now.instant + max(configuration.clientTimeout, Self.lingerTimeout)
-            session.lingerDeadline = min(deadline + extra, latest)
-        }
-        switch outcome {
-        case .closed, .failed: closeSession(session)
-        case .read, .wouldBlock, .full: break
+        if coldReadThread?.post((session.id, values)) != true {
+            sessions.coldValuesLoaded(for: session)
         }
     }
 }
@@ -679,89 +551,25 @@ extension GrepvineServer {
     /// datagrams in batched system calls.
     func drainEffects() {
         repeat {
-            hasResumed = false
-            performEffects()
+            sessions.performEffects { perform($0) }
+            if !discarded.isEmpty { freeThread.discard(&discarded) }
             sendFrames()
-            flushDirtySessions()
-            if dirtySessions.isEmpty { withDisk { $0.beginGroupCommit(node, now: now.instant) } }
-        } while !node.context.isDrained || !dirtySessions.isEmpty || hasResumed
+            sessions.flushDirty { flush($0) }
+            if !sessions.hasDirty { withDisk { $0.beginGroupCommit(node, now: now.instant) } }
+        } while sessions.needsAnotherPass
         datagrams.flush()
         if node.metrics.ingest.hasFinishedBatches {
             node.metrics.ingest.recordFinishedBatches(at: SystemClock.instant())
         }
     }
 
-    /// Sends the pending output of the sessions marked dirty. A session that is marked dirty
-    /// meanwhile is left for the next call.
-    private func flushDirtySessions() {
-        let count = dirtySessions.count
-        for index in 0..<count { flush(dirtySessions[index]) }
-        dirtySessions.removeFirst(count)
-    }
-
-    private func performEffects() {
-        var rounds = 0
-        while !node.context.isDrained, rounds < 16 {
-            rounds += 1
-            var effects: [NodeEffect] = []
-            node.context.swapEffects(with: &effects)
-            for effect in effects { perform(effect) }
-            // Growing the array again in every iteration would make malloc merge its free lists.
-            if node.context.effects.isEmpty, effects.capacity < 1 << 14 {
-                effects.removeAll(keepingCapacity: true)
-                node.context.swapEffects(with: &effects)
-            }
-            deliverFastPathReplies()
-            lastRepliedSession = nil
-        }
-        if !discarded.isEmpty { freeThread.discard(&discarded) }
-    }
-
-    private func deliverFastPathReplies() {
-        guard !node.context.replies.fastPath.isEmpty else { return }
-        swap(&fastPathReplies, &node.context.replies.fastPath)
-        var next = 0
-        while next < fastPathReplies.replies.count {
-            let run = fastPathReplies.sessionRange(from: next)
-            next = run.upperBound
-            guard let session = sessions[fastPathReplies.replies[run.lowerBound].session] else {
-                continue
-            }
-            session.deliver(run, of: fastPathReplies, node: node)
-            markDirty(session)
-        }
-        fastPathReplies.removeAll()
-        // If the two buffers took turns, both would grow to the size of the largest batch.
-        if node.context.replies.fastPath.isEmpty {
-            swap(&fastPathReplies, &node.context.replies.fastPath)
-        }
-    }
-
     private func perform(_ effect: NodeEffect) {
         switch effect {
         case .reply(let response, let id): reply(response, id)
-        case .keys(let page, let id):
-            updateSession(id.session) {
-                $0.resp?.deliver(page, id.number, node: node, output: &$0.connection.output)
-            }
-        case .message(let message, let client):
-            guard let session = sessions[client] else { return }
-            session.deliver(message, node.context.budget.shared)
-            if session.isClosing { node.pubSub.subscriptions.removeAll(of: client) }
-            // Unlike payloads, names are copied for each receiver.
-            let nameBytes = message.channel.count + (message.pattern?.count ?? 0)
-            if nameBytes > 256 { countMemory(of: session) }
-            finishPush(to: session)
-        case .invalidation(let message, let client):
-            guard let session = sessions[client] else { return }
-            session.deliver(message)
-            finishPush(to: session)
-        case .monitorLine(let line, let client):
-            updateSession(client) { $0.resp?.deliver(line: line, output: &$0.connection.output) }
-        case .listClients(let filter, let id): listClients(filter, to: id)
-        case .disconnect(let filter, let id): disconnect(filter, for: id)
-        case .closeSubscriber(let client):
-            if let session = sessions[client] { closeSession(session) }
+        case .keys, .message, .invalidation, .monitorLine, .listClients, .disconnect,
+            .closeSubscriber, .accessChanged:
+            sessions.perform(effect)
+            releaseClosedSessions()
         case .datagram(let bytes, let address): sendDatagram(bytes, to: address)
         case .keyring(let effect): perform(effect)
         case .peers(let peers): updatePeers(peers)
@@ -787,11 +595,9 @@ extension GrepvineServer {
         case .credentials(let task): _ = credentialThread.post { task.run() }
         case .decode(let task, let id): _ = decodeThread.post { (task(), id) }
         case .resume(let client):
-            updateSession(client) { session in
-                session.resume(node.context.budget)
-                if session.admissionDeadline != nil { startHandshakeTimeout(of: session) }
-            }
-        case .accessChanged: revalidateSessions()
+            sessions.perform(effect)
+            guard let session = sessions[client], session.admissionDeadline != nil else { return }
+            startHandshakeTimeout(of: session)
         case .halt(let reason): halt(reason)
         case .recordsLost(let damage): halt(lostRecords: damage)
         case .rejoin(let addresses):
@@ -826,57 +632,9 @@ extension GrepvineServer {
         if !isQueued { node.handle(.indexed(task.failureReport), at: now) }
     }
 
-    /// Push messages reserve no memory, and one turn can copy too many to wait for the eviction.
-    private func finishPush(to session: ServerSession) {
-        markDirty(session)
-        guard node.context.budget.bytes / 2 > node.context.budget.limit,
-            node.context.budget.bytes(ofSession: session.id) > MemoryBudget.largeSize
-        else { return }
-        disconnectSlow(session, "output-limit")
-        session.connection.output.removeAll()
-        session.connection.output.trim()
-    }
-
     private func reply(_ response: Response, _ id: RequestID) {
-        if lastRepliedSession?.id != id.session { lastRepliedSession = sessions[id.session] }
-        guard let session = lastRepliedSession else {
-            if id.session == Self.departureSession { handleDepartureReply(response) }
-            return
-        }
-        session.deliver(response, id.number, node: node)
-        markDirty(session)
-    }
-
-    private func listClients(_ filter: ClientFilter, to id: RequestID) {
-        guard let session = sessions[id.session] else { return }
-        let subscriptions = node.pubSub.subscriptions
-        let lines = matchingClients(filter).compactMap {
-            $0.resp?.clientListLine(subscriptions, now: now.instant)
-        }
-        session.resp?.deliver(
-            lines.joined(), id.number, node: node, output: &session.connection.output)
-        markDirty(session)
-    }
-
-    private func matchingClients(_ filter: ClientFilter) -> [ServerSession] {
-        sessions.keys.sorted().compactMap { sessions[$0] }.filter { session in
-            session.frontend == .resp && !session.isClosing
-                && filter.accepts(
-                    session.id, session.connection.peer.description, node.pubSub.subscriptions)
-        }
-    }
-
-    /// Implements CLIENT KILL: replies to the requester, then closes the matching clients once
-    /// their pending replies are sent. A blocked client is closed at once.
-    private func disconnect(_ filter: ClientFilter, for id: RequestID) {
-        guard let requester = sessions[id.session] else { return }
-        let clients = matchingClients(filter)
-        requester.deliver(.atomic(.count(clients.count), .zero), id.number, node: node)
-        markDirty(requester)
-        for session in clients {
-            session.kill(node: node)
-            markDirty(session)
-        }
+        guard !sessions.reply(response, to: id), id.session == Self.departureSession else { return }
+        handleDepartureReply(response)
     }
 
     /// Runs work that can block for seconds, such as a DNS lookup, on a separate thread, and then
@@ -952,7 +710,7 @@ extension GrepvineServer {
             if !injectFaults(outbox: outbox, of: peer, on: session) {
                 outbox.drain(into: &session.connection.output)
             }
-            markDirty(session)
+            sessions.markDirty(session)
         }
     }
 }
@@ -993,7 +751,7 @@ extension GrepvineServer {
     private func handle(_ event: DiskWriter.Event) {
         switch event {
         case .log(let event): log.write(event, at: now.wall)
-        case .released(let session): markDirty(session)
+        case .released(let session): sessions.markDirty(session)
         case .failed(let error):
             logEvent(
                 .error, "disk-failed", ["reason": .text(error.description)],

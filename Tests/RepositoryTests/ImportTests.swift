@@ -13,7 +13,8 @@ enum ImportGraph {
     private static let nodeCore = lowerLayers.union(["GrepvineScan", "GrepvineNodeCore"])
     private static let features = nodeCore.union(["GrepvineQueries", "GrepvineServices"])
     private static let engine = features.union(["GrepvineEngine", "GrepvineReports"])
-    private static let nodeModules = engine.union(["GrepvineFrontends", "GrepvineHTTP"])
+    private static let frontends = engine.union(["GrepvineFrontends", "GrepvineHTTP"])
+    private static let nodeModules = frontends.union(["GrepvineSessions"])
 
     static let allowed: [String: Set<String>] = [
         "DistCore": [],
@@ -37,6 +38,7 @@ enum ImportGraph {
         "Engine": features,
         "Frontends": engine,
         "HTTP": engine.union(["GrepvineCompression"]),
+        "Sessions": frontends,
         "Scripting": core.union([
             "GrepvineDataTypes", "GrepvineTransport", "GrepvineNodeCore", "CLua",
         ]),

@@ -7,7 +7,7 @@ enum PurityCheck {
 
     private static let folders = [
         "DistCore", "JSON", "Documents", "DataTypes", "Gossip", "Search", "Scan", "Reports",
-        "NodeCore", "Queries", "Services", "Engine", "Frontends", "HTTP", "Scripting",
+        "NodeCore", "Queries", "Services", "Engine", "Frontends", "HTTP", "Sessions", "Scripting",
     ]
     private static let modules: Set = [
         "Foundation", "FoundationEssentials", "Glibc", "Musl", "Darwin", "Dispatch",

@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineStorage
 import GrepvineTransport
 import Testing
@@ -69,7 +70,7 @@ struct DiskWriterTests {
                 server.withDisk { $0.maintain(server.node, now: now) }
                 return session.isDirty
             }
-            #expect(session.durableEnd == 2)
+            #expect(session.socket.durableEnd == 2)
             #expect(disk.hasRepliesAwaitingSync)
         }
     }
@@ -88,7 +89,7 @@ struct DiskWriterTests {
             try disk.start(name: "test")
             try waitUntil {
                 disk.maintain(server.node, now: now)
-                return session.durableEnd == 3
+                return session.socket.durableEnd == 3
             }
             let stored = try StateFile.read(in: directory)
             let writes = server.node.context.metrics.stateWrites
@@ -158,7 +159,7 @@ struct DiskWriterTests {
             server.withDisk { $0.beginGroupCommit(server.node, now: now) }
             let maySend = disk.write(server.node, now: now)
             #expect(!maySend)
-            #expect(session.durableEnd == 0)
+            #expect(session.socket.durableEnd == 0)
             #expect(server.failure == "broken")
             #expect(server.isFailureTemporary)
             #expect(server.stopDeadline == now)

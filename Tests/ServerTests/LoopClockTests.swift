@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineSessions
 import GrepvineTransport
 import Testing
 
@@ -29,7 +30,7 @@ struct LoopClockTests {
             instant: server.now.instant - .seconds(1), wall: server.now.wall)
         let sentAt = SystemClock.instant()
         try #require(write(client, "PING\r\n", 6) == 6)
-        while server.sessions.values.allSatisfy({ $0.connection.bytesReceived == 0 }) {
+        while server.sessions.all.allSatisfy({ $0.connection.bytesReceived == 0 }) {
             let count = try server.poller.wait(timeout: .seconds(120))
             try #require(count > 0)
             for index in 0..<count { server.handleReadiness(server.poller[index]) }

@@ -2,6 +2,7 @@ import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineStorage
 import GrepvineTransport
 
@@ -429,14 +430,14 @@ extension DiskWriter {
     func durableOutputEnd(of session: ServerSession) -> UInt64 {
         let end = session.connection.outputEnd
         guard awaitsSync, dependsOnCommit(session) else {
-            session.durableEnd = end
+            session.socket.durableEnd = end
             return .max
         }
-        if session.durableEnd < end, !session.isAwaitingSync {
-            session.isAwaitingSync = true
+        if session.socket.durableEnd < end, !session.socket.isAwaitingSync {
+            session.socket.isAwaitingSync = true
             sessionsAwaitingSync.append(session)
         }
-        return session.durableEnd
+        return session.socket.durableEnd
     }
 
     /// Only peers and Swift clients rely on this node's votes and epoch. Other clients rely on its
@@ -468,7 +469,7 @@ extension DiskWriter {
             commitJobs == 0 && syncingSessions.isEmpty, rule: "D1", "one commit runs at a time")
         invariant(!node.store.hasUnpersisted, rule: "D1", "a commit covers all records so far")
         for session in sessionsAwaitingSync {
-            session.isAwaitingSync = false
+            session.socket.isAwaitingSync = false
             syncingSessions.append((session, session.connection.outputEnd))
         }
         sessionsAwaitingSync.removeAll(keepingCapacity: true)
@@ -489,7 +490,7 @@ extension DiskWriter {
         if let job = heldCheckpoint.take() { post(job) }
         guard !hasFailed else { return }
         for (session, end) in syncingSessions {
-            session.durableEnd = max(session.durableEnd, end)
+            session.socket.durableEnd = max(session.socket.durableEnd, end)
             events.append(.released(session))
         }
         syncingSessions.removeAll(keepingCapacity: true)

@@ -4,6 +4,7 @@ package import GrepvineEngine
 import GrepvineFrontends
 import GrepvineNodeCore
 import GrepvineServices
+import GrepvineSessions
 import GrepvineStorage
 import GrepvineTransport
 import Synchronization
@@ -249,7 +250,7 @@ extension GrepvineServer {
     /// Starts the node again without its data, unless it is about to stop.
     func rejoin(through addresses: [GrepvineAddress]) {
         guard departure.requests.isEmpty, stopDeadline == nil else { return beginShutdown() }
-        for session in Array(sessions.values) { closeSession(session) }
+        for session in sessions.inOrder { closeSession(session) }
         drainEffects()
         stopTracing()
         node = node.rejoining(through: addresses)
@@ -354,7 +355,8 @@ extension GrepvineServer {
         rpc.origin.certificate = certificates?.identity(named: certificateName)
         rpc.answered.frontend = .inProcess
         let session = ServerSession(connection, id: rpc.id, .rpc(rpc))
-        session.inProcessID = id
+        session.socket.inProcessID = id
+        session.isInProcess = true
         if register(session) { inProcessSessions[id] = session }
     }
 

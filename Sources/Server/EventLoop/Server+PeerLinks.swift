@@ -5,6 +5,7 @@ import GrepvineFrontends
 import GrepvineGossip
 import GrepvineNodeCore
 import GrepvineServices
+import GrepvineSessions
 import GrepvineTransport
 
 /// State of the outbound connection to one peer. The server reconnects for as long as the node
@@ -188,7 +189,7 @@ extension GrepvineServer {
             certificates?.secure(connection, toNodeAt: links[id]?.address.host ?? "")
             let session = ServerSession(
                 connection, id: nextSessionID(), .link(OutboundPeerSession(peer: id)))
-            session.interest =
+            session.socket.interest =
                 connection.isConnecting ? [.write, .edgeTriggered] : [.read, .edgeTriggered]
             links[id]?.session = session
             links[id]?.deadline = now.instant + PeerLink.connectTimeout
@@ -222,7 +223,7 @@ extension GrepvineServer {
                 now.instant + PeerLink.handshakeTimeout + node.gossip.gracePeriod
         }
         session.link?.sendHello(node: node, output: &session.connection.output)
-        markDirty(session)
+        sessions.markDirty(session)
     }
 
     /// Resets the backoff and the timeout once the peer has accepted the handshake.
@@ -416,13 +417,12 @@ extension GrepvineServer {
         case .outgoingDatagram(let address): datagrams.send(item.bytes, to: address)
         case .incomingDatagram(let address): receive(datagram: item.bytes, from: address)
         case .outgoingFrame(let id):
-            updateSession(id) { $0.connection.output.append(item.bytes) }
+            sessions.update(id) { $0.connection.output.append(item.bytes) }
         case .incomingFrame(let id):
             guard let session = sessions[id] else { return }
             var frames = IOBuffer()
             frames.append(item.bytes)
-            session.receive(frames: &frames, node: node)
-            markDirty(session)
+            sessions.receive(frames: &frames, on: session)
         }
     }
 }
@@ -477,7 +477,7 @@ extension GrepvineServer {
             frames: frames, peer, .incoming, on: .incomingFrame(session: session.id),
             now: now.instant, into: &passing)
         session.connection.input.consume(consumed ?? 0)
-        session.receive(frames: &passing, node: node)
+        sessions.receive(frames: &passing, on: session)
         return true
     }
 

@@ -5,10 +5,11 @@ import GrepvineEngine
 import GrepvineFrontends
 import GrepvineHTTP
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineStorage
 import GrepvineTransport
 
-/// Connection handling: accepts, reads, writes, and disconnects slow clients.
+/// The sockets of the `SessionTable`: accepts, reads, writes and closes them.
 extension GrepvineServer {
     func accept(_ listener: Listener) {
         for _ in 0..<256 {
@@ -24,7 +25,7 @@ extension GrepvineServer {
             offerTLS(to: session)
             if clientCount >= clientLimit { admitOverLimit(session) }
             guard register(session) else { return pauseAccepting() }
-            if session.isClosing { markDirty(session) }
+            if session.isClosing { sessions.markDirty(session) }
         }
     }
 
@@ -64,18 +65,15 @@ extension GrepvineServer {
 
     /// Adds a session to the event loop. If the poller refuses it, closes it and returns false.
     func register(_ session: ServerSession) -> Bool {
-        sessions[session.id] = session
-        node.metrics.connections += 1
+        session.updateTransportState()
+        sessions.add(session)
         do throws(SocketError) {
             try poller.add(
-                session.connection.descriptor, token: session.id, interest: session.interest)
+                session.connection.descriptor, token: session.id, interest: session.socket.interest)
         } catch {
             refuse(session, WatchShortage(cause: error))
             return false
         }
-        countMemory(of: session)
-        node.metrics.openConnections = sessions.count
-        session.partialInput = session.isHandshaking ? (now.instant, 0) : nil
         return true
     }
 
@@ -95,10 +93,10 @@ extension GrepvineServer {
         let descriptor = session.connection.descriptor
         guard descriptor >= 0 else { return }
         do throws(SocketError) {
-            try poller.modify(descriptor, token: session.id, interest: session.interest)
-            session.needsRearming = false
+            try poller.modify(descriptor, token: session.id, interest: session.socket.interest)
+            session.socket.needsRearming = false
         } catch {
-            session.needsRearming = true
+            session.socket.needsRearming = true
             warn(ofShortage: error)
         }
     }
@@ -121,7 +119,8 @@ extension GrepvineServer {
             return ServerSession(connection, id: id, .http(http), acceptTime: now.instant)
         }
         let resp = RedisConnection(
-            id: id, address: address, limits: configuration.node.limits, commandStats: commandLog,
+            id: id, address: address, limits: configuration.node.limits,
+            commandStats: sessions.commandStats,
             now: now)
         resp.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
         return ServerSession(connection, id: id, .resp(resp))
@@ -144,50 +143,34 @@ extension GrepvineServer {
             read(session, readiness)
         } else if readiness.isReadable {
             // Registering the socket again, when the pause ends, reports this input again.
-            session.interest.remove(.read)
+            session.socket.interest.remove(.read)
             rearm(session)
         }
-        if readiness.isWritable { markDirty(session) }
+        if readiness.isWritable { sessions.markDirty(session) }
     }
 
     private func read(_ session: ServerSession, _ readiness: PollEvent) {
-        session.hasHadInput = true
-        let outcome = reserveInput(of: session) ? session.connection.fill() : .full
-        // A blocked client that has gone must not be given an element.
-        if session.budget.isWaiting,
-            readiness.isHungUp || readiness.isReadClosed && session.resp?.isBlocked == true
+        let outcome = sessions.reserveInput(of: session) ? session.connection.fill() : .full
+        session.updateTransportState()
+        defer { releaseClosedSessions() }
+        if session.isWaitingForMemory,
+            readiness.isHungUp || readiness.isReadClosed && session.isBlocked
         {
-            guard session.outlivesFailure, session.resp?.isBlocked == false else {
-                return closeSession(session)
-            }
             // The end of the wait registers the socket again, which reports the rest of its input.
-            session.hasClientGone = true
-            session.interest.remove(.read)
-            return markDirty(session)
+            session.socket.interest.remove(.read)
+            return sessions.handleHangUp(ofWaiting: session)
         }
         rearmIfNeeded(session, after: outcome, of: readiness)
-        if session.lingerDeadline != nil { return discardInput(outcome, of: session) }
-        if session.admissionDeadline != nil, !admit(session, after: outcome) { return }
-        switch outcome {
-        case .read:
-            refreshStaleClock()
-            if session.prepare(node: node, into: &prefetches) {
-                return sessionsWithInput.append(session)
+        if session.lingerDeadline == nil {
+            if session.admissionDeadline != nil, !admit(session, after: outcome) { return }
+            if case .read = outcome {
+                refreshStaleClock()
+                if injectInputFaults(of: session) { return }
             }
-            let wasHandshaking = session.isHandshaking
-            if !injectInputFaults(of: session) { session.receive(node: node) }
-            if wasHandshaking, !session.isHandshaking { handleHandshake(session) }
-            trackPartialInput(session)
-        case .wouldBlock: break
-        case .full: if session.budget.isWaiting { session.partialInput = nil }
-        case .closed:
-            session.isHalfClosed = true
-        case .failed:
-            guard session.outlivesFailure else { return closeSession(session) }
-            session.isHalfClosed = true
-            session.hasClientGone = true
         }
-        markDirty(session)
+        let wasHandshaking = session.isHandshaking
+        sessions.handleInput(outcome, of: session)
+        if wasHandshaking, !session.isHandshaking { handleHandshake(session) }
     }
 
     /// Reads the clocks again in a long loop iteration. Input that was sent after the iteration
@@ -214,43 +197,11 @@ extension GrepvineServer {
         rearm(session)
     }
 
-    /// Executes the commands received from Redis clients in this loop iteration. All their keys are
-    /// prefetched first, so that CPU cache misses overlap. Replies are sent immediately where
-    /// possible, so that one client can proceed while the next one's commands execute.
-    func executeReadCommands() {
-        guard !sessionsWithInput.isEmpty else { return }
-        if prefetches.count > 1 {
-            node.prefetch(prefetches)
-        }
-        prefetches.removeAll(keepingCapacity: true)
-        for session in sessionsWithInput {
-            session.receive(node: node)
-            trackPartialInput(session)
-            // The session's commands are waiting for other replicas, so it needs no flush yet.
-            if session.connection.output.isEmpty, session.isWaiting, !session.isPaused,
-                !session.hasAnsweredRequests
-            {
-                if session.resp?.isBlocked == true { countMemory(of: session) }
-                continue
-            }
-            // With a write-ahead log, replies are sent later in the loop iteration, so that the
-            // records of all sessions are written to the log together.
-            if node.context.isDrained, !session.isDirty, disk == nil {
-                flush(session)
-            } else {
-                markDirty(session)
-            }
-        }
-        sessionsWithInput.removeAll(keepingCapacity: true)
-    }
-
     /// Handles a completed handshake, which identifies the remote end as a peer or a client.
     private func handleHandshake(_ session: ServerSession) {
         if let peer = session.peer {
             guard !isPartitioned(peer) else { return closeSession(session) }
-            session.isPeer = true
-            session.budget.close(&node.context.budget)
-            peerSessionCount += 1
+            sessions.admitAsPeer(session)
             recordArrival(of: peer, on: session)
             releaseOverflowSlot(session)
         } else if let link = session.link {
@@ -258,144 +209,69 @@ extension GrepvineServer {
         }
     }
 
-    /// Records when a partially received command started waiting, for the client timeout.
-    func trackPartialInput(_ session: ServerSession) {
-        if !session.awaitsClient {
-            session.partialInput = nil
-        } else if session.partialInput == nil {
-            session.partialInput = (now.instant, session.connection.bytesReceived)
-        }
-    }
-
-    /// Schedules the session to be flushed in this loop iteration, because its output or poll
-    /// interest may have changed.
-    func markDirty(_ session: ServerSession) {
-        if session.connection.output.count > ConnectionBudget.allowance { countMemory(of: session) }
-        guard !session.isDirty else { return }
-        session.isDirty = true
-        dirtySessions.append(session)
-    }
-
-    /// Changes a session and marks it dirty, unless it has been closed.
-    func updateSession(_ id: UInt64, _ change: (ServerSession) -> Void) {
-        guard let session = sessions[id] else { return }
-        change(session)
-        markDirty(session)
-    }
-
     /// Sends a session's pending output and updates its poll interest.
     func flush(_ session: ServerSession) {
-        session.isDirty = false
-        guard session.connection.isEstablished else { return }
-        resume(session)
-        if !session.wantsInput {
-            if session.isThrottled { throttle(session) }
-            if let values = session.takeAwaitedValues() { read(values, for: session) }
-        }
-        if session.drainState != nil { closeWithReplyIfDrained(session) }
+        let connection = session.connection
+        guard connection.isEstablished else { return }
+        if let values = sessions.beginFlush(of: session) { read(values, for: session) }
+        // The socket is corked, so that the reply and the end of the stream arrive in one segment.
+        if session.closeWithReplyIfDrained() { grepvine_cork(connection.descriptor) }
         guard withDisk({ $0.write(node, now: now.instant) }) ?? true else { return }
         let durableEnd = session.hasClientGone ? .max : disk?.durableOutputEnd(of: session) ?? .max
-        let outcome = sendOutput(of: session, upTo: durableEnd)
-        if outcome == .done, session.refill(node: node) {
-            // A subscriber that reads quickly must not keep the loop for all of a large message.
-            let mayContinue = session.isQueued || SystemClock.instant() < now.instant + Self.maxTurn
-            return mayContinue ? markDirty(session) : enqueue(session, in: &runnableSessions)
+        let outcome = session.hasClientGone ? .done : connection.flush(upTo: durableEnd)
+        session.updateTransportState()
+        switch sessions.finishFlush(
+            of: session, outcome, durableEnd: durableEnd, at: SystemClock.instant())
+        {
+        case .watch(let wantsToWrite):
+            if wantsToWrite, session.memory.shared > 0 { enlargeSocket(of: session) }
+            updateInterest(session, wantsToWrite: wantsToWrite)
+        case .linger:
+            connection.finishSending()
+            session.socket.interest = [.read, .edgeTriggered]
+            // Registering the socket again makes edge-triggered epoll report data that has already
+            // arrived.
+            rearm(session)
+        case .none: releaseClosedSessions()
         }
-        if session.hasAnsweredRequests {
-            session.recordAnsweredRequests(
-                in: &node.metrics.operations, durableEnd: durableEnd)
-        }
-        countMemory(of: session)
-        switch outcome {
-        case .done:
-            session.stalledOutput = nil
-            // The output buffer has drained, so the frames held in the peer's outbox can follow.
-            if let link = session.link, node.context.peers.isBlocked(link.peer) {
-                markDirty(session)
-            }
-            if session.canResume {
-                enqueue(session, in: &runnableSessions)
-            } else if session.isHalfClosed && !session.repliesAfterHalfClose {
-                guard session.endLongCommand(node: node) else { return closeSession(session) }
-                if session.resp?.isBlocked == false { markDirty(session) }
-            } else if session.isClosing && !session.isWaiting {
-                return beginLingeringClose(session)
-            }
-        case .withheld where session.connection.isOverOutputLimit,
-            .wouldBlock where session.connection.isOverOutputLimit:
-            return disconnectSlow(session, "output-limit")
-        case .withheld:
-            session.stalledOutput = nil
-            if session.canResume { enqueue(session, in: &runnableSessions) }
-        case .wouldBlock:
-            if session.memory.shared > 0 { enlargeSocket(of: session) }
-            session.stalledOutput = session.stalledOutput ?? (now.instant, session.progress)
-        case .failed: return closeSession(session)
-        }
-        updateInterest(session, wantsToWrite: outcome == .wouldBlock)
     }
-
-    /// Writes to the socket, or discards the output once a Redis client has gone.
-    private func sendOutput(of session: ServerSession, upTo end: UInt64) -> Connection.FlushResult {
-        if !session.hasClientGone {
-            let outcome = session.connection.flush(upTo: end)
-            guard case .failed = outcome, session.outlivesFailure else { return outcome }
-            session.hasClientGone = true
-        }
-        session.connection.output.removeAll()
-        return .done
-    }
-
-    private static let maxTurn = Duration.milliseconds(50)
 
     private func updateInterest(_ session: ServerSession, wantsToWrite: Bool) {
-        session.isReading = session.shouldReadSocket && !session.isHalfClosed
         var interest = PollInterest.edgeTriggered
         // Most pauses end before more input arrives, so the socket stays registered until it does.
-        if session.isReading || session.interest.contains(.read) { interest.insert(.read) }
+        if session.isReading || session.socket.interest.contains(.read) { interest.insert(.read) }
         if wantsToWrite { interest.insert(session.connection.writeInterest) }
-        guard interest != session.interest else { return }
-        session.interest = interest
+        guard interest != session.socket.interest else { return }
+        session.socket.interest = interest
         rearm(session)
     }
 
     /// Closes the connection and notifies the node, which releases the session's state.
     func closeSession(_ session: ServerSession) {
-        guard sessions.removeValue(forKey: session.id) != nil else { return }
-        lastRepliedSession = nil
+        sessions.close(session)
+        releaseClosedSessions()
+    }
+
+    /// Closes the sockets of the sessions that the table has closed.
+    @inline(__always)
+    func releaseClosedSessions() {
+        while let session = sessions.takeClosed() { releaseSocket(of: session) }
+    }
+
+    private func releaseSocket(of session: ServerSession) {
         enlargedSockets.remove(session.id)
-        if let id = session.inProcessID { inProcessSessions[id] = nil }
-        node.metrics.openConnections = sessions.count
+        if let id = session.socket.inProcessID { inProcessSessions[id] = nil }
         // This fails only for a descriptor that the poller has refused.
         try? poller.remove(session.connection.descriptor)
         closedTraffic.received &+= session.connection.bytesReceived
         closedTraffic.sent &+= session.connection.bytesSent
         session.connection.close()
         if let reason = session.connection.tlsFailure { recordTLSFailure(of: session, reason) }
-        if session.isPeer { peerSessionCount -= 1 }
         releaseOverflowSlot(session)
-        if let link = session.link {
-            links[link.peer]?.usesSmallPackets = session.connection.didTimeOut
-            handleLinkFailure(link.peer)
-        } else {
-            commandLog.forget(session.id)
-            session.release(node: node)
-            session.recordAnsweredRequests(in: &node.metrics.operations)
-            node.handle(.sessionClosed(session.id), at: now)
-        }
+        guard let link = session.link else { return }
+        links[link.peer]?.usesSmallPackets = session.connection.didTimeOut
+        handleLinkFailure(link.peer)
     }
-
-    func disconnectSlow(_ session: ServerSession, _ reason: String, mayReply: Bool = false) {
-        node.metrics.connectionsDisconnected += 1
-        logEvent(
-            .warning, "slow-connection-closed",
-            ["address": .text(session.connection.peer.description), "reason": .text(reason)])
-        if mayReply, session.timeOutRequest(node: node) { return markDirty(session) }
-        closeSession(session)
-    }
-
-    /// The time after which an HTTP connection without a request is closed.
-    private var httpIdleTimeout: Duration { configuration.clientTimeout * 4 }
 
     /// Runs once a second: updates metrics, resumes accepting, closes connections that are too slow
     /// to send a command or read their replies, and shrinks idle buffers.
@@ -411,49 +287,13 @@ extension GrepvineServer {
             acceptResumeTime = nil
             node.handle(.dataPlane(isHealthy: true), at: now)
         }
-        encryptedSessionCount = sessions.values.count(where: \.connection.isEncrypted)
-        for id in sessions.keys.sorted() {
-            guard let session = sessions[id], !closeIfHandshakeTimedOut(session) else { continue }
-            if closeIfLoginTimedOut(session) { continue }
-            if session.needsRearming { rearm(session) }
-            if session.announceTopology(of: node) { markDirty(session) }
-            session.resp?.releaseSegments()
-            if session.partialInput == nil { trackPartialInput(session) }
-            if isTooSlow(&session.partialInput, session.connection.bytesReceived) {
-                disconnectSlow(session, "request-timeout", mayReply: true)
-            } else if let since = session.idleSince, now.instant - since > httpIdleTimeout {
-                closeSession(session)
-            } else if isTooSlow(&session.stalledOutput, session.progress) {
-                disconnectSlow(session, "reply-timeout")
-            } else if let deadline = session.lingerDeadline, deadline < now.instant {
-                closeSession(session)
-            } else if session.stalledOutput != nil {
-                // Linux reports a socket as writable only when much of its buffer is free. A write
-                // finds the progress of a slower reader.
-                markDirty(session)
-            } else if session.connection.input.isEmpty, session.connection.output.isEmpty {
-                session.shrink()
-                countMemory(of: session)
-            }
+        encryptedSessionCount = sessions.all.count(where: \.connection.isEncrypted)
+        for session in sessions.inOrder where session.isOpen {
+            if closeIfHandshakeTimedOut(session) { continue }
+            if session.socket.needsRearming { rearm(session) }
+            sessions.inspect(session)
+            releaseClosedSessions()
         }
-    }
-
-    /// A client that sends a request or reads a reply at least this fast is not disconnected, even
-    /// if the transfer outlasts the client timeout.
-    private static let minBytesPerSecond: Int64 = 1024
-
-    /// Returns whether a transfer stayed below the minimum rate for one client timeout. Each
-    /// elapsed timeout starts a new measurement window.
-    private func isTooSlow(_ window: inout (since: Instant, bytes: UInt64)?, _ bytes: UInt64)
-        -> Bool
-    {
-        guard let (since, earlier) = window, now.instant - since > configuration.clientTimeout
-        else {
-            return false
-        }
-        window = (now.instant, bytes)
-        let minBytes = (now.instant - since).wholeMilliseconds * Self.minBytesPerSecond / 1000
-        return Int64(bytes - earlier) < minBytes
     }
 }
 
@@ -471,7 +311,7 @@ extension GrepvineServer {
     /// Number of inbound connections, excluding those of identified peers and those accepted above
     /// the client limit.
     private var clientCount: Int {
-        sessions.count - links.values.count { $0.session != nil } - peerSessionCount
+        sessions.count - links.values.count { $0.session != nil } - sessions.peerCount
             - overflowSessions.values.reduce(0) { $0 + $1.count }
     }
 
@@ -534,7 +374,7 @@ extension GrepvineServer {
         metrics.requestsPerSecond = node.metrics.requests &- previousRequestCount
         previousRequestCount = node.metrics.requests
         (metrics.bytesReceived, metrics.bytesSent) = closedTraffic
-        for session in sessions.values {
+        for session in sessions.all {
             metrics.bytesReceived &+= session.connection.bytesReceived
             metrics.bytesSent &+= session.connection.bytesSent
         }
@@ -550,7 +390,7 @@ extension GrepvineServer {
         metrics.openDescriptors = ProcessResources.openDescriptors()
         metrics.maxDescriptors = ProcessResources.maxDescriptors()
         node.metrics.process = metrics
-        node.metrics.peerConnections = links.count + peerSessionCount
+        node.metrics.peerConnections = links.count + sessions.peerCount
         node.metrics.spanExport =
             (configuration.spanSink as? any MeteredSpanSink)?.metrics(of: configuration.node.name)
         node.metrics.residentBytes = ProcessResources.residentBytes()
@@ -571,29 +411,8 @@ extension timeval {
     fileprivate var seconds: Double { Double(tv_sec) + Double(tv_usec) / 1e6 }
 }
 
-/// Enforcement of the `MemoryBudget` on client connections (docs/design/node.md).
+/// The memory of the sockets (docs/design/node.md).
 extension GrepvineServer {
-    /// Counts what a client's connection holds.
-    @inline(__always)
-    func countMemory(of session: ServerSession) {
-        guard session.isClient else { return }
-        let connection = session.connection
-        if node.context.budget.hasManyBuffers, connection.input.isEmpty, connection.output.isEmpty {
-            session.shrink()
-        }
-        session.budget.update(
-            session.memory, input: &connection.input, output: &connection.output,
-            &node.context.budget)
-    }
-
-    /// Returns whether more input of the connection may be read or decompressed.
-    @inline(__always)
-    func reserveInput(of session: ServerSession) -> Bool {
-        // The input of a client in this process takes memory whether or not it is read.
-        guard session.isClient, session.inProcessID == nil else { return true }
-        return session.budget.reserveInput(session.memory, session.connection.input, node.context)
-    }
-
     /// Lets the kernel take the bursts of a lagging subscriber, which is cheaper than queueing
     /// them. Together such sockets hold at most half as much as the budget.
     private func enlargeSocket(of session: ServerSession) {
@@ -607,94 +426,16 @@ extension GrepvineServer {
 
     /// Frees memory if the budget is short, and continues the work that has waited for it.
     func balanceMemory() {
-        node.context.budget.countSharedPayloads()
-        let isDue = nextMemoryCheck <= now.instant
-        if isDue {
-            nextMemoryCheck = now.instant + .milliseconds(10)
+        let hasEffects = sessions.balanceMemory {
             let buffers = links.values.reduce(0) {
                 $0 + ($1.session?.connection.output.capacity ?? 0)
             }
             node.shareMemory(peerBuffers: buffers, encryptedConnections: encryptedSessionCount)
         }
-        guard node.context.budget.isShort || node.context.budget.hasWaiters else { return }
-        if isDue { evictClients() }
-        node.grantMemory()
+        guard hasEffects else { return }
+        releaseClosedSessions()
         drainEffects()
     }
-
-    private func evictClients() {
-        let holders = node.context.budget.sessions.compactMap { sessions[$0] }
-        for session in holders {
-            let wasWaiting = session.budget.isWaiting
-            countMemory(of: session)
-            if wasWaiting != session.budget.isWaiting || session.canResume { markDirty(session) }
-        }
-        let clients = holders.filter(\.isClient).map {
-            ClientEviction.Client(
-                session: $0.id,
-                bytes: node.context.budget.bytes(ofSession: $0.id) + $0.memory.shared,
-                progress: $0.connection.bytesSent &+ $0.connection.bytesReceived,
-                isBlocking: $0.isBlocking(node.context.budget, at: now.instant))
-        }
-        let budget = node.context.budget
-        if eviction.evict(among: clients, budget, at: now.instant, close: evict) {
-            node.context.budget.promoteNewest()
-        }
-    }
-
-    /// Closes a connection, and returns the bytes that the budget then holds.
-    private func evict(_ client: ClientEviction.Client) -> Int {
-        if let session = sessions[client.session] {
-            node.metrics.evictedClients += 1
-            logEvent(
-                .warning, "client-evicted",
-                [
-                    "address": .text(session.connection.peer.description),
-                    "user": .text(node.context.budget.user(of: session.id)),
-                    "bytes": .count(client.bytes),
-                ])
-            closeSession(session)
-        }
-        node.context.budget.countSharedPayloads()
-        return node.context.budget.bytes
-    }
-}
-
-/// The event loop's part in authentication.
-extension GrepvineServer {
-    /// Applies changed users and tokens to the open connections. Those that have lost their
-    /// credentials are closed at once, without their outstanding replies (rule U2). A stream of
-    /// changes gets its error record first, unless its reader is behind.
-    func revalidateSessions() {
-        for session in sessions.values.sorted(by: { $0.id < $1.id })
-        where !session.revalidate(node: node) {
-            session.isClosing = true
-            if session.hasInterruptedFeed, session.stalledOutput == nil {
-                markDirty(session)
-            } else {
-                closeSession(session)
-            }
-        }
-    }
-
-    /// Closes a connection that must log in and has not done so in time. Returns whether it did.
-    private func closeIfLoginTimedOut(_ session: ServerSession) -> Bool {
-        guard !node.allowsAnonymousClients, session.admissionDeadline == nil,
-            !session.isAuthenticated(node: node)
-        else {
-            session.loginDeadline = nil
-            return false
-        }
-        let timeout = min(Self.loginTimeout, configuration.clientTimeout)
-        let deadline = session.loginDeadline ?? now.instant + timeout
-        session.loginDeadline = deadline
-        guard deadline <= now.instant else { return false }
-        node.metrics.access.loginTimeouts += 1
-        closeSession(session)
-        return true
-    }
-
-    private static let loginTimeout = Duration.seconds(10)
 }
 
 /// The value of `ProcessMetrics.operatingSystem`.

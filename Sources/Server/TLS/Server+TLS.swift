@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineHTTP
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineTransport
 
 /// TLS on accepted connections, and the reloading of certificates (docs/design/front-ends.md).
@@ -33,7 +34,7 @@ extension GrepvineServer {
         case .closed: session.isHalfClosed = true
         case .read, .wouldBlock, .full: break
         }
-        markDirty(session)
+        sessions.markDirty(session)
         guard !connection.isNegotiating else { return false }
         if !connection.isEncrypted, configuration.requiresTLS, !session.isClosing {
             refusePlaintext(session)
@@ -89,7 +90,7 @@ extension GrepvineServer {
     /// that has sent nothing may stay where plaintext clients may be idle.
     func closeIfHandshakeTimedOut(_ session: ServerSession) -> Bool {
         guard let deadline = session.admissionDeadline, deadline <= now.instant,
-            !session.budget.isWaiting
+            !session.isWaitingForMemory
         else { return false }
         if session.connection.isAwaitingFirstByte, !session.isClosing, !configuration.requiresTLS,
             !configuration.authenticatesClients

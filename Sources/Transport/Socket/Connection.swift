@@ -7,7 +7,7 @@ import GrepvineDistCore
 /// Within one process a `MemoryPipe` can take the place of the socket.
 ///
 /// With TLS the buffers, the byte counts and the stream offsets all refer to plaintext.
-package final class Connection {
+package final class Connection: StreamBuffers {
     /// The result of one read from the socket. `failed` carries the errno value.
     package enum FillResult: Hashable, Sendable {
         case read(Int)
@@ -36,14 +36,6 @@ package final class Connection {
     /// The socket's file descriptor, or -1 after `close`.
     package private(set) var descriptor: Int32
     package let peer: SocketAddress
-    package var input = IOBuffer()
-    package var output = IOBuffer()
-    /// The maximum number of unconsumed bytes in the input buffer. Reading stops at this limit.
-    package let inputLimit: Int
-    /// The limit on unsent output, in bytes. The caller enforces it; see `isOverOutputLimit`.
-    package let outputLimit: Int
-    package private(set) var bytesReceived: UInt64 = 0
-    package private(set) var bytesSent: UInt64 = 0
     /// Whether the connection failed with ETIMEDOUT because the peer did not acknowledge sent data.
     package private(set) var didTimeOut = false
     /// Whether the last read from the socket filled all the buffer space offered, so the socket may
@@ -65,9 +57,8 @@ package final class Connection {
     ) {
         descriptor = accepted.descriptor
         peer = accepted.peer
-        self.inputLimit = inputLimit
-        self.outputLimit = outputLimit
         isConnecting = false
+        super.init(inputLimit: inputLimit, outputLimit: outputLimit)
     }
 
     /// Takes ownership of one end of a pipe.
@@ -96,9 +87,8 @@ package final class Connection {
             grepvine_connect(&cAddress, clampsMSS ? Int32(Self.clampedMSS) : 0, &pending), .connect,
             peer.description)
         self.peer = peer
-        self.inputLimit = inputLimit
-        self.outputLimit = outputLimit
         isConnecting = pending != 0
+        super.init(inputLimit: inputLimit, outputLimit: outputLimit)
     }
 
     deinit { close() }
@@ -145,10 +135,6 @@ package final class Connection {
         return code
     }
 
-    /// The stream offset of the end of the output: the total number of bytes sent or buffered so
-    /// far.
-    package var outputEnd: UInt64 { bytesSent + UInt64(output.count) }
-
     /// Writes once from the output buffer to the socket.
     ///
     /// - Parameter end: A stream offset, as in `outputEnd`. Bytes from this offset on are withheld.
@@ -167,17 +153,6 @@ package final class Connection {
         bytesSent += UInt64(sent)
         guard sent == count else { return .wouldBlock }
         return output.isEmpty ? .done : .withheld
-    }
-
-    /// Whether the unsent output exceeds `outputLimit`. The caller should then stop reading from
-    /// the peer or disconnect it.
-    package var isOverOutputLimit: Bool { output.count > outputLimit }
-
-    /// Frees each buffer that is empty and larger than `retained` bytes. Call when the connection
-    /// is idle.
-    package func shrink(keeping retained: Int = 0) {
-        input.shrink(keeping: retained)
-        output.shrink(keeping: retained)
     }
 
     /// Limits the unsent output that the kernel holds. Has no effect on a pipe.

@@ -4,6 +4,7 @@ import GrepvineFrontends
 import GrepvineNodeCore
 import GrepvineScan
 import GrepvineServices
+import GrepvineSessions
 import GrepvineStorage
 import GrepvineTransport
 
@@ -78,7 +79,8 @@ final class SimulatedMachine {
 /// One run of a node, from start to crash: its state machine and the runtime state that the crash
 /// destroys.
 final class SimulatedProcess {
-    var node: Node
+    var node: Node { didSet { sessions.node = node } }
+    let sessions: SessionTable
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
     /// For each busy key that is moving to this node, the epoch in which its joint phase began.
@@ -88,8 +90,11 @@ final class SimulatedProcess {
     /// The connections of Redis clients, oldest first.
     var redisSessions: [SimulatedRedisSession] = []
     var stalledClients: [StalledClient] = []
-    var eviction = ClientEviction()
-    let commandStats = CommandMonitoring()
+    /// When the sessions are next checked for timeouts, in nanoseconds.
+    var nextInspection: Int64 = 0
+    /// The first stage of a shutdown, and whether it has ended.
+    var redisDrain: RedisDrain?
+    var hasDrained = false
     /// The connections of clients that coordinate their own reads and writes, by client number.
     var directSessions: [Int: RPCSession] = [:]
     /// The searches in progress on the simulated search thread.
@@ -125,9 +130,11 @@ final class SimulatedProcess {
         now: MonotonicAndWallTime, records: SimulatedDisk? = nil
     ) {
         self.vault = vault
-        node = Node(
+        let node = Node(
             configuration: configuration, state: state, seed: seed, now: now, segmentLog: records,
             persisted: records?.read(bugs: configuration.plantedBugs))
+        self.node = node
+        sessions = SessionTable(node, clientTimeout: .seconds(30))
     }
 
     func endSlicesAtRandom(seed: UInt64) {

@@ -1,35 +1,38 @@
-import GrepvineFrontends
 import GrepvineReports
+import GrepvineSessions
 import GrepvineTransport
 
-/// A simulated TCP connection between a Redis client and a node, with the production
-/// `RedisConnection` at the node's end.
+/// A simulated TCP connection between a Redis client and a node. The node's end is a session of its
+/// `SessionTable`.
 final class SimulatedRedisSession {
     /// Redis sessions have IDs from this one upwards, and all other sessions have lower IDs.
     static let firstID: UInt64 = 1 << 48
 
-    /// The number of the Redis client; nil for a `StalledClient`.
+    /// The number of the Redis client; nil for a client that takes `output` itself.
     let client: Int?
     let machine: Int
     let boot: Int
-    let connection: RedisConnection
-    /// The node's buffers.
+    let server: ServerSession
+    /// The buffers of the node's socket: what has arrived and is unread, and what has been written.
     var input = IOBuffer()
     var output = IOBuffer()
-    /// Whether the connection has stopped consuming input because of backpressure.
-    var isPaused = false
+    /// The most bytes that one read returns, and that `output` holds.
+    var window = Int.max
     /// The bytes that the client has received and not yet decoded.
     var replies = IOBuffer()
     var decoder = RESPReplyDecoder()
     /// Arrival time of the last segment, in either direction.
     var lastArrival: Int64 = 0
 
-    init(client: Int?, machine: Int, boot: Int, connection: RedisConnection) {
+    init(client: Int?, machine: Int, boot: Int, server: ServerSession) {
         self.client = client
         self.machine = machine
         self.boot = boot
-        self.connection = connection
+        self.server = server
     }
+
+    /// Whether a poller would report input that the node wants.
+    var isReadable: Bool { server.isOpen && server.isReading && !input.isEmpty }
 }
 
 /// An event of a Redis client or on its connection.
@@ -40,6 +43,8 @@ enum RedisClientEvent {
     case output([UInt8], SimulatedRedisSession)
     /// The node learns that the client has closed the connection.
     case closed(SimulatedRedisSession)
+    /// The client learns that the node has closed the connection.
+    case ended(SimulatedRedisSession)
     /// The client sends its next pipeline.
     case next(client: Int)
     /// The client gives up the pipeline with this number if it is still in flight.
@@ -49,13 +54,13 @@ enum RedisClientEvent {
     var machine: Int? {
         switch self {
         case .input(_, let session), .closed(let session): session.machine
-        case .output, .next, .timeout: nil
+        case .output, .ended, .next, .timeout: nil
         }
     }
 }
 
 extension SimulatedProcess {
     func redisSession(_ id: UInt64) -> SimulatedRedisSession? {
-        redisSessions.first { $0.connection.id == id }
+        redisSessions.first { $0.server.id == id }
     }
 }

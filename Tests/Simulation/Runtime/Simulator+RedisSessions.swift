@@ -2,28 +2,23 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineTransport
 
-/// Carries RESP bytes between Redis clients and nodes, and drives each `RedisConnection` as the
-/// server's event loop does.
+/// The sockets of Redis clients, which carry bytes to and from each node's `SessionTable`.
 extension Simulator {
+    /// The time in nanoseconds between the turns of a node whose sessions have work left.
+    static let turnInterval: Int64 = 100_000
+
     func dispatch(_ event: RedisClientEvent) {
         switch event {
         case .input(let bytes, let session):
             trace.fold(bytes)
-            guard let process = machines[session.machine].process(boot: session.boot) else {
-                return
-            }
-            process.node.now = moment(machines[session.machine])
-            session.input.append(bytes)
-            execute(session, process)
-            drainEffects(machines[session.machine])
+            drive(session.machine, boot: session.boot) { _, _ in session.input.append(bytes) }
         case .closed(let session):
-            machines[session.machine].process(boot: session.boot)?.redisSessions.removeAll {
-                $0 === session
-            }
-            let id = session.connection.id
-            drive(session.machine, boot: session.boot) { $0.handle(.sessionClosed(id), at: $1) }
+            let sessions = machines[session.machine].process?.sessions
+            drive(session.machine, boot: session.boot) { _, _ in sessions?.close(session.server) }
+        case .ended(let session): abandon(session)
         case .output(let bytes, let session): receive(bytes, on: session)
         case .next(let client): beginPipeline(of: redisClients[client])
         case .timeout(let number, let pipeline):
@@ -42,13 +37,16 @@ extension Simulator {
     func openRedisSession(client: Int?, at machine: SimulatedMachine) -> SimulatedRedisSession? {
         guard let process = machine.process else { return nil }
         lastSessionID += 1
+        let id = SimulatedRedisSession.firstID + lastSessionID
+        let address = client.map { "r\($0)" } ?? "stalled"
         let connection = RedisConnection(
-            id: SimulatedRedisSession.firstID + lastSessionID,
-            address: client.map { "r\($0)" } ?? "stalled",
-            limits: machine.configuration.limits, commandStats: process.commandStats,
-            now: process.node.now)
+            id: id, address: address, limits: machine.configuration.limits,
+            commandStats: process.sessions.commandStats, now: process.node.now)
+        let stream = StreamBuffers(inputLimit: 64 << 20, outputLimit: .max)
+        let server = ServerSession(id: id, .resp(connection), stream: stream, address: address)
         let session = SimulatedRedisSession(
-            client: client, machine: machine.index, boot: machine.boot, connection: connection)
+            client: client, machine: machine.index, boot: machine.boot, server: server)
+        process.sessions.add(server)
         process.redisSessions.append(session)
         return session
     }
@@ -66,49 +64,46 @@ extension Simulator {
         queue.add(.redis(event), at: session.lastArrival)
     }
 
-    func execute(_ session: SimulatedRedisSession, _ process: SimulatedProcess) {
-        session.connection.receive(&session.input, node: process.node, output: &session.output)
-        session.isPaused = !session.connection.wantsInput
-        let now = process.node.now.instant
-        session.connection.answered.record(in: &process.node.metrics.operations, at: now)
-    }
-
-    func deliverFastPathReplies(_ process: SimulatedProcess) {
-        guard !process.node.context.replies.fastPath.isEmpty else { return }
-        var replies = FastPathReplies()
-        swap(&replies, &process.node.context.replies.fastPath)
-        for reply in replies.replies {
-            guard let session = process.redisSession(reply.session) else { continue }
-            count("Redis reply on the fast path")
-            session.connection.deliver(
-                reply, of: replies, node: process.node, output: &session.output)
+    /// Reads once from each socket that has input, and executes the commands.
+    func readRedisInput(_ process: SimulatedProcess) {
+        let sessions = process.sessions
+        for session in process.redisSessions where session.isReadable {
+            let server = session.server
+            let outcome =
+                sessions.reserveInput(of: server)
+                ? server.stream.receive(from: &session.input, atMost: session.window) : .full
+            sessions.handleInput(outcome, of: server)
         }
+        sessions.executePrepared(repliesEarly: true) { flush($0, process) }
     }
 
-    /// Resumes the connections that backpressure no longer holds, and returns whether there were
-    /// any. Cold values load instantly.
-    func resumeRedisSessions(_ process: SimulatedProcess) -> Bool {
-        var hasResumed = false
-        for session in process.redisSessions where session.isPaused {
-            let connection = session.connection
-            if connection.coldValueWait.takeValuesToLoad() != nil {
-                connection.coldValueWait.finish()
-            }
-            guard connection.isThrottled ? process.node.canAcceptRequests : connection.wantsInput
-            else { continue }
-            execute(session, process)
-            hasResumed = hasResumed || !connection.isThrottled || !process.node.context.isDrained
-            if process.node.context.slice.isOver { hasResumed = true }
+    /// Writes a session's output to its socket. Cold values load instantly.
+    func flush(_ server: ServerSession, _ process: SimulatedProcess) {
+        let sessions = process.sessions
+        guard let session = process.redisSession(server.id) else {
+            preconditionFailure("the open session \(server.id) has no socket")
         }
-        return hasResumed
+        if sessions.beginFlush(of: server) != nil { sessions.coldValuesLoaded(for: server) }
+        if server.closeWithReplyIfDrained() { count("Redis connection closed with a reply") }
+        let outcome = server.stream.send(to: &session.output, capacity: session.window)
+        let sequel = sessions.finishFlush(of: server, outcome, at: process.node.now.instant)
+        // The client closes its end as soon as it sees that of the node.
+        if sequel == .linger { sessions.handleInput(.closed, of: server) }
     }
 
+    /// Puts the written bytes on the network, followed by the end of each closed connection.
     func sendRedisOutput(_ process: SimulatedProcess) {
         for session in process.redisSessions where session.client != nil && !session.output.isEmpty
         {
             trace.fold(session.output.bytes)
             transmit(.output(session.output.bytes, session), on: session)
             session.output.removeAll()
+        }
+        while let server = process.sessions.takeClosed() {
+            guard let session = process.redisSession(server.id) else { continue }
+            process.redisSessions.removeAll { $0 === session }
+            process.stalledClients.removeAll { $0.session === session }
+            if session.client != nil { transmit(.ended(session), on: session) }
         }
     }
 }

@@ -5,6 +5,7 @@ import GrepvineNodeCore
 import GrepvineScan
 import GrepvineSearch
 import GrepvineServices
+import GrepvineSessions
 import GrepvineTransport
 
 /// Deterministic simulator of a cluster, in the style of FoundationDB and TigerBeetle. It runs the
@@ -269,21 +270,9 @@ final class Simulator {
 extension Simulator {
     func drainEffects(_ machine: SimulatedMachine) {
         guard let process = machine.process, persist(machine, process) else { return }
-        repeat {
-            process.countClientMemory()
-            process.node.context.slice.begin()
-            process.node.grantMemory()
-            while !process.node.context.isDrained {
-                var effects: [NodeEffect] = []
-                process.node.context.swapEffects(with: &effects)
-                for effect in effects { perform(effect, of: machine, process) }
-                deliverFastPathReplies(process)
-                process.countClientMemory()
-                process.node.grantMemory()
-            }
-        } while resumeRedisSessions(process)
+        runTurn(of: machine, process)
         if !process.redisSessions.isEmpty {
-            // A Redis connection that receives a reply may run further commands.
+            // The commands of Redis clients may have written records.
             guard persist(machine, process) else { return }
             sendRedisOutput(process)
         }
@@ -292,10 +281,42 @@ extension Simulator {
         followers.logStoredVersions(of: machine, process)
         sendFrames(of: process)
         guard !process.isStopping else { return crash(machine.index) }
-        let wake = max(now, process.node.nextWake.nanoseconds)
+        var wake = max(now, process.node.nextWake.nanoseconds)
+        if process.sessions.hasWork || process.redisSessions.contains(where: \.isReadable) {
+            wake = min(wake, now + Self.turnInterval)
+        }
         guard process.wakeTime.map({ wake < $0 }) ?? true, wake < .max else { return }
         process.wakeTime = wake
         queue.add(.wake(machine: machine.index, boot: machine.boot), at: wake)
+    }
+
+    /// Calls the `SessionTable` in the order of the server's turn. The node's postponed work is left
+    /// to its next wake-up, so that other events can come first.
+    private func runTurn(of machine: SimulatedMachine, _ process: SimulatedProcess) {
+        let sessions = process.sessions
+        func performEffects() {
+            repeat {
+                let fastReplies = process.node.context.replies.fastPath.replies.count
+                if fastReplies > 0 { count("Redis reply on the fast path", times: fastReplies) }
+                sessions.performEffects { perform($0, of: machine, process) }
+                sessions.flushDirty { flush($0, process) }
+            } while sessions.needsAnotherPass
+        }
+        sessions.beginTurn()
+        process.node.context.slice.begin()
+        readRedisInput(process)
+        if sessions.hasRunnable { sessions.resumeRunnable() }
+        if process.nextInspection <= now {
+            process.nextInspection = now + Self.second
+            for session in sessions.inOrder { sessions.inspect(session) }
+        }
+        if let progress = process.redisDrain?.advance(in: sessions) {
+            process.hasDrained = progress != .waiting
+        }
+        performEffects()
+        sessions.resumeThrottled()
+        performEffects()
+        if sessions.balanceMemory(share: {}) { performEffects() }
     }
 
     /// Writes the node's new records to its disk. Returns false if a failure stopped the node.
@@ -336,9 +357,7 @@ extension Simulator {
             if let client = process.stalledClient(id.session), client.requestCount > 0 {
                 return stalledClients.receive(response, by: client)
             }
-            guard let session = process.redisSession(id.session) else { return }
-            session.connection.deliver(
-                response, id.number, node: process.node, output: &session.output)
+            process.sessions.reply(response, to: id)
         case .reply(let response, let id) where id.session == SimulatedOperator.session:
             handleOperatorReply(response)
         case .reply(let response, let id) where id.session == DeploymentRun.session:
@@ -352,16 +371,9 @@ extension Simulator {
                 return reply(response, to: id, from: machine)
             }
             nearCaches.reply(response, id.number, on: link, from: process)
-        case .keys(let page, let id):
-            guard let session = process.redisSession(id.session) else { return }
-            session.connection.deliver(
-                page, id.number, node: process.node, output: &session.output)
-        case .message(let message, let id):
-            guard let session = process.redisSession(id) else { return }
-            let payloads = process.node.context.budget.shared
-            session.connection.deliver(message, payloads, output: &session.output)
-        case .resume(let id): process.stalledClient(id)?.budget.resume(process.node.context.budget)
-        case .invalidation, .monitorLine, .listClients, .disconnect, .closeSubscriber: break
+        case .keys, .message, .resume, .invalidation, .monitorLine, .listClients, .disconnect,
+            .closeSubscriber, .accessChanged:
+            process.sessions.perform(effect)
         case .datagram(let bytes, let address):
             send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
         case .keyring(let effect):
@@ -412,7 +424,7 @@ extension Simulator {
             observe(state, of: machine, process)
         case .resolve(let name):
             process.node.handle(.resolved(name, machine.resolvedSeeds), at: moment(machine))
-        case .peerSource, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break
+        case .peerSource, .diagnoseSeeds, .chaos, .credentials, .decode: break
         case .shutDown: requestStop(of: machine, process, haltReason: nil)
         case .rejoin(let addresses):
             guard machine.isInService else {
@@ -424,6 +436,7 @@ extension Simulator {
         case .recordsLost: break
         case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
         case .log(let event):
+            if event.name == "client-evicted" { count("evicted client") }
             checkLease(after: event, on: machine, process)
             log {
                 String(
@@ -587,6 +600,7 @@ extension Simulator {
         breakConnections(to: machine.index)
         failCalls(at: machine.index)
         for session in process.redisSessions { abandon(session) }
+        for session in process.sessions.inOrder { process.sessions.close(session) }
         process.node = process.node.rejoining(through: addresses)
     }
 

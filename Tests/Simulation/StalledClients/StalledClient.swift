@@ -1,8 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
-import GrepvineFrontends
-import GrepvineNodeCore
 import GrepvineReports
+import GrepvineSessions
 import GrepvineTransport
 
 /// A client that sends one burst of requests, and then does not read for a while.
@@ -21,19 +19,17 @@ final class StalledClient {
     var request: Request?
     var requestCount: UInt64 = 0
     private(set) var missingReplies = 0
-    private(set) var transferred: UInt64 = 0
-    var budget: ConnectionBudget
-    /// The bytes that the node has not read from the socket.
+    /// The bytes that the client has not sent yet.
     private var unsent: ArraySlice<UInt8> = []
 
-    var id: UInt64 { session.connection.id }
+    var id: UInt64 { session.server.id }
 
     /// - Parameter length: The number of times that the burst repeats its command.
     init(_ kind: Kind, length: Int, on session: SimulatedRedisSession, resumesAt: Int64) {
         self.kind = kind
         self.session = session
         self.resumesAt = resumesAt
-        budget = ConnectionBudget(session: session.connection.id)
+        session.window = Connection.readSize
         func text(kibibytes: Int) -> String { String(repeating: "~", count: kibibytes << 10) }
         func repeated(_ command: String...) -> [[String]] {
             .init(repeating: command, count: length)
@@ -63,30 +59,17 @@ final class StalledClient {
         missingReplies = commands.count
     }
 
-    /// Whether the node waits for the client to read or to finish its upload.
-    var isBlocking: Bool { !session.output.isEmpty || unsent.count == 1 && !budget.isWaiting }
-
-    /// Moves bytes to the node's input if the budget allows, and returns whether it did. A stalled
-    /// uploader withholds its last byte.
-    func send(isStalled: Bool, _ context: NodeContext) -> Bool {
-        let withheld = isStalled && kind == .uploader ? 1 : 0
-        let bytes = Array(unsent.dropLast(withheld).prefix(Connection.readSize))
-        guard !bytes.isEmpty,
-            budget.reserveInput(session.connection.memory, session.input, context)
-        else { return false }
+    /// Sends the burst. A stalled uploader withholds its last byte.
+    func send(isStalled: Bool) {
+        let bytes = Array(unsent.dropLast(isStalled && kind == .uploader ? 1 : 0))
         session.input.append(bytes)
         unsent.removeFirst(bytes.count)
-        transferred += UInt64(bytes.count)
-        return true
     }
 
-    /// Reads all output and counts the replies. Returns false if one is invalid.
-    func read(from node: Node) -> Bool {
-        repeat {
-            transferred += UInt64(session.output.count)
-            session.replies.append(session.output.bytes)
-            session.output.removeAll()
-        } while session.connection.refill(&session.output, node: node)
+    /// Reads the socket and counts the replies. Returns false if one is invalid.
+    func read() -> Bool {
+        session.replies.append(session.output.bytes)
+        session.output.removeAll()
         while !session.replies.isEmpty {
             let result = session.decoder.next(UnsafeRawBufferPointer(session.replies.readable))
             guard case .reply(_, let length) = result else { return result == .needMore }
@@ -95,23 +78,8 @@ final class StalledClient {
         }
         return missingReplies >= 0 || kind == .subscriber
     }
-
-    func countMemory(in shared: inout MemoryBudget) {
-        if missingReplies <= 0 {
-            // The server frees the buffers of idle connections.
-            session.input.shrink()
-            session.output.shrink()
-        }
-        budget.update(
-            session.connection.memory, input: &session.input, output: &session.output, &shared)
-    }
 }
 
 extension SimulatedProcess {
     func stalledClient(_ id: UInt64) -> StalledClient? { stalledClients.first { $0.id == id } }
-
-    func countClientMemory() {
-        for client in stalledClients { client.countMemory(in: &node.context.budget) }
-        node.context.budget.countSharedPayloads()
-    }
 }

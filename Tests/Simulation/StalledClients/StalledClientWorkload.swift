@@ -1,10 +1,10 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineFrontends
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineTransport
 
-/// The clients that stop reading, against which the `MemoryBudget` is enforced as in the server.
+/// The clients that stop reading, against which the `MemoryBudget` is enforced by the `SessionTable`.
 final class StalledClientWorkload {
     private unowned let simulator: Simulator
     private var random: SeededGenerator
@@ -27,9 +27,13 @@ final class StalledClientWorkload {
             guard let process = machine.process, !process.stalledClients.isEmpty else { continue }
             process.node.now = simulator.moment(machine)
             if process.stalledClients.count > 6 { close(process.stalledClients[0], process) }
-            for client in process.stalledClients { serve(client, process) }
-            evictClients(of: process)
+            for client in process.stalledClients where client.session.server.isOpen {
+                serve(client, process)
+            }
             simulator.drainEffects(machine)
+            let budget = process.node.context.budget
+            if budget.hasWaiters { simulator.count("wait for client memory") }
+            if budget.bytes(for: .shared) > 0 { simulator.count("shared payload") }
             isBusy = isBusy || process.stalledClients.contains { $0.missingReplies > 0 }
         }
         simulator.queue.add(
@@ -60,22 +64,18 @@ final class StalledClientWorkload {
         }
         if !isStalled {
             let wasBehind = client.missingReplies > 0
-            if !client.read(from: process.node) {
+            if !client.read() {
                 simulator.violations.append(
                     "a stalled \(client.kind) got an invalid or surplus reply")
             }
             if wasBehind, client.missingReplies <= 0 {
                 simulator.count("stalled client that caught up")
             }
+            // From now on, the client reads as fast as the node writes.
+            client.session.window = .max
+            process.sessions.markDirty(client.session.server)
         }
-        let session = client.session
-        repeat {
-            if session.connection.wantsInput, !session.output.isBacklogged {
-                simulator.execute(session, process)
-            }
-        } while client.send(isStalled: isStalled, process.node.context)
-        if session.connection.isClosing { close(client, process) }
-        process.countClientMemory()
+        client.send(isStalled: isStalled)
     }
 
     /// Handles a batch of a grep or of the change feed.
@@ -88,34 +88,9 @@ final class StalledClientWorkload {
         }
     }
 
-    private func evictClients(of process: SimulatedProcess) {
-        let budget = process.node.context.budget
-        if budget.hasWaiters { simulator.count("wait for client memory") }
-        if budget.bytes(for: .shared) > 0 { simulator.count("shared payload") }
-        guard budget.isShort || budget.hasWaiters else { return }
-        let clients = process.stalledClients.map { client in
-            ClientEviction.Client(
-                session: client.id,
-                bytes: budget.bytes(ofSession: client.id) + client.session.connection.memory.shared,
-                progress: client.transferred, isBlocking: client.isBlocking)
-        }
-        let holders = clients.filter { $0.bytes > 0 }
-        let time = process.node.now.instant
-        let hasEvicted = process.eviction.evict(among: holders, budget, at: time) { victim in
-            simulator.count("evicted client")
-            if let client = process.stalledClient(victim.session) { close(client, process) }
-            return process.node.context.budget.bytes
-        }
-        if hasEvicted { process.node.context.budget.promoteNewest() }
-    }
-
     private func close(_ client: StalledClient, _ process: SimulatedProcess) {
         simulator.log { "\(client.kind) \(client.id) is closed" }
-        process.stalledClients.removeAll { $0 === client }
-        process.redisSessions.removeAll { $0 === client.session }
-        client.session.connection.discardReplies()
-        process.node.handle(.sessionClosed(client.id), at: process.node.now)
-        process.node.context.budget.countSharedPayloads()
+        process.sessions.close(client.session.server)
     }
 
     /// Checks that every budget returns to zero while idle connections are open, and after the

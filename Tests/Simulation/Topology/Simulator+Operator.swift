@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
 import GrepvineNodeCore
+import GrepvineSessions
 import GrepvineStorage
 
 /// The simulated operator: starts and destroys machines, and requests changes of the topology.
@@ -119,7 +120,8 @@ extension Simulator {
     private func shutDown(_ machine: SimulatedMachine) {
         guard let process = machine.process else { return }
         guard process.node.context.areMembersDisposable else {
-            process.node.isShuttingDown = true
+            process.redisDrain = RedisDrain(of: process.node)
+            process.redisDrain?.begin(in: process.sessions)
             return
         }
         drive(machine.index) { node, moment in
@@ -137,11 +139,10 @@ extension Simulator {
             commission(machine)
             return true
         }
-        guard process.node.isShuttingDown, !process.node.hasRequestsInFlight,
-            process.redisSessions.allSatisfy(\.connection.isIdle)
-        else { return true }
+        guard process.hasDrained, !process.node.hasRequestsInFlight else { return true }
         process.isStopping = true
-        process.node.handle(.leaving, at: moment(machine))
+        process.node.now = moment(machine)
+        process.redisDrain?.end(in: process.sessions)
         writeCheckpoint(of: machine, leavesFiles: false)
         drainEffects(machine)
         return true

@@ -1,15 +1,15 @@
-import GrepvineDistCore
-import GrepvineEngine
-import GrepvineFrontends
-import GrepvineHTTP
+package import GrepvineDistCore
+package import GrepvineEngine
+package import GrepvineFrontends
+package import GrepvineHTTP
 import GrepvineNodeCore
 import GrepvineStorage
-import GrepvineTransport
+package import GrepvineTransport
 
-/// One connection of the event loop: its socket, its protocol handler and its scheduling state.
-final class ServerSession {
+/// One connection of a `SessionTable`: its buffers, its protocol handler and its scheduling state.
+package final class ServerSession {
     /// The state machine of a connection's protocol.
-    enum Handler {
+    package enum Handler {
         case resp(RedisConnection)
         case rpc(RPCSession)
         case http(HTTPSession)
@@ -18,7 +18,7 @@ final class ServerSession {
     }
 
     /// The protocol of a connection. Outbound connections to peers count as `rpc`.
-    enum Frontend: Hashable { case resp, rpc, http }
+    package enum Frontend: Hashable { case resp, rpc, http }
 
     /// The state of a connection while the node shuts down.
     enum DrainState: Equatable {
@@ -30,79 +30,113 @@ final class ServerSession {
         case answering
     }
 
-    let id: UInt64
+    /// What the runtime knows about the bytes that are not in the buffers.
+    package struct TransportState {
+        /// Whether a TLS handshake is incomplete.
+        var isNegotiating = false
+        /// Whether a TLS record has arrived in part.
+        var hasPartialRecord = false
+        var hasTLSFailure = false
+        /// Whether the last read may have left input in the socket.
+        var mayHaveMoreInput = false
+
+        package init(
+            isNegotiating: Bool = false, hasPartialRecord: Bool = false,
+            hasTLSFailure: Bool = false, mayHaveMoreInput: Bool = false
+        ) {
+            self.isNegotiating = isNegotiating
+            self.hasPartialRecord = hasPartialRecord
+            self.hasTLSFailure = hasTLSFailure
+            self.mayHaveMoreInput = mayHaveMoreInput
+        }
+    }
+
+    package let id: UInt64
     private var handler: Handler
-    let connection: Connection
-    /// The events for which the socket is registered with the poller.
-    var interest: PollInterest = [.read, .edgeTriggered]
-    /// Whether input is read when it arrives. The socket may be registered for it nevertheless.
-    var isReading = true
-    /// Whether the session is queued to be flushed in this loop iteration.
-    var isDirty = false
+    package let stream: StreamBuffers
+    /// The remote end, as logs and CLIENT KILL name it.
+    let address: String
+    /// The runtime's own state for the connection, which the table never reads.
+    package let endpoint: AnyObject?
+
+    // What the runtime reports.
+    package var transport = TransportState()
+    /// Whether the connection was accepted above the client limit.
+    package var isOverflow = false
+    /// Whether the client is in the node's process.
+    package var isInProcess = false
+    /// When the TLS handshake times out. While it is set, no input reaches the protocol handler.
+    package var admissionDeadline: Instant?
+    /// Whether to close the connection once its remaining output is sent.
+    package var isClosing = false
+    /// Whether the remote end has shut down its sending side.
+    package var isHalfClosed = false
+
+    // What the table decides.
+    package internal(set) var isOpen = true
+    /// Whether input is read when it arrives.
+    package internal(set) var isReading = true
+    /// Whether the session is queued to be flushed in this turn.
+    package internal(set) var isDirty = false
+    /// Whether a Redis client can no longer be reached. The commands that it has sent still run,
+    /// and their replies are discarded.
+    package internal(set) var hasClientGone = false
+    /// When to close a connection whose sending side is shut down. Its input is discarded.
+    package internal(set) var lingerDeadline: Instant?
     /// Whether the remote end is a peer node, which does not count towards the client limit.
     var isPeer = false
-    /// Whether the connection was accepted above the client limit.
-    var isOverflow = false
-    /// Whether the poller has refused the last change of `interest`, which must be repeated.
-    var needsRearming = false
-    /// Whether to close the connection once its remaining output is sent.
-    var isClosing = false
     /// Nil until the node's shutdown reaches the connection.
     var drainState: DrainState?
     /// Whether the protocol handler has stopped consuming input because of backpressure.
     private(set) var isPaused = false
-    /// Whether the remote end has shut down its sending side.
-    var isHalfClosed = false
-    /// Whether a Redis client can no longer be reached. The commands that it has sent still run,
-    /// and their replies are discarded.
-    var hasClientGone = false
-    /// When to close a connection whose sending side is shut down. Its input is discarded.
-    var lingerDeadline: Instant?
-    /// The last loop iteration in which the session resumed processing its buffered input.
-    var lastResumedIteration: UInt64 = 0
-    /// Whether the session is already in one of the server's queues of sessions to resume
-    /// (`runnableSessions` or `throttledSessions`).
+    /// The last turn in which the session resumed processing its buffered input.
+    var lastResumedTurn: UInt64 = 0
+    /// Whether the session is in one of the table's queues of sessions to resume.
     var isQueued = false
     /// The nanoseconds that the session's last turn took, and its rank in the queue for the next.
     var turn: (length: Int64, rank: Int64) = (0, 0)
     /// When an incomplete command started waiting for more input, and the total bytes received by
     /// then.
     var partialInput: (since: Instant, bytes: UInt64)?
-    /// The offset in the output (see `Connection.outputEnd`) up to which replies are covered by a
-    /// completed fsync and may be sent.
-    var durableEnd: UInt64 = 0
-    /// Whether the session is queued for the next fsync.
-    var isAwaitingSync = false
     var budget: ConnectionBudget
     /// When the socket stopped accepting output, and the bytes transferred by then (`progress`).
     /// Used to detect a client that reads too slowly.
     var stalledOutput: (since: Instant, bytes: UInt64)?
-    /// When the TLS handshake times out. While it is set, no input reaches the protocol handler.
-    var admissionDeadline: Instant?
     /// Whether there has been input to read, which begins a TLS handshake if one is offered.
     var hasHadInput = false
     /// When the connection is closed unless it has logged in.
     var loginDeadline: Instant?
-    /// The ID by which a client in this process refers to the connection.
-    var inProcessID: UInt64?
     /// When an HTTP connection was accepted.
-    private var acceptTime: Instant?
+    private let acceptTime: Instant?
 
-    init(_ connection: Connection, id: UInt64, _ handler: Handler, acceptTime: Instant? = nil) {
+    package init(
+        id: UInt64, _ handler: Handler, stream: StreamBuffers, address: String,
+        endpoint: AnyObject? = nil, acceptTime: Instant? = nil
+    ) {
         self.id = id
-        self.connection = connection
-        self.acceptTime = acceptTime
         self.handler = handler
+        self.stream = stream
+        self.address = address
+        self.endpoint = endpoint
+        self.acceptTime = acceptTime
         budget = ConnectionBudget(session: id)
     }
+
+    /// Whether a Redis client is in a command such as BLPOP.
+    package var isBlocked: Bool { resp?.isBlocked == true }
+
+    /// Whether no input may be read until the `MemoryBudget` has room.
+    package var isWaitingForMemory: Bool { budget.isWaiting }
 
     var resp: RedisConnection? { if case .resp(let resp) = handler { resp } else { nil } }
     private var rpc: RPCSession? { if case .rpc(let rpc) = handler { rpc } else { nil } }
     private var http: HTTPSession? { if case .http(let http) = handler { http } else { nil } }
-    var link: OutboundPeerSession? { if case .link(let link) = handler { link } else { nil } }
+    package var link: OutboundPeerSession? {
+        if case .link(let link) = handler { link } else { nil }
+    }
 
     /// Tells the protocol handler who the client is. Call before the first input.
-    func setOrigin(_ origin: ConnectionOrigin) {
+    package func setOrigin(_ origin: ConnectionOrigin) {
         switch handler {
         case .resp(let resp): resp.origin = origin
         case .rpc(let rpc): rpc.origin = origin
@@ -115,24 +149,24 @@ final class ServerSession {
     /// false if the input should be processed immediately instead.
     func prepare(node: Node, into prefetches: inout [RecordStore.Prefetch]) -> Bool {
         resp?.prepare(
-            connection.input, node: node, output: connection.output, into: &prefetches) ?? false
+            stream.input, node: node, output: stream.output, into: &prefetches) ?? false
     }
 
     /// Passes the buffered input to the protocol handler.
     func receive(node: Node) {
         switch handler {
         case .resp(let resp):
-            resp.receive(&connection.input, node: node, output: &connection.output)
+            resp.receive(&stream.input, node: node, output: &stream.output)
             isClosing = isClosing || resp.isClosing
         case .rpc(let rpc):
             guard drainState == nil || isPeer else { return }
-            rpc.receive(&connection.input, node: node, output: &connection.output)
+            rpc.receive(&stream.input, node: node, output: &stream.output)
             isClosing = isClosing || rpc.state == .closing
         case .http(let http):
-            http.receive(&connection.input, node: node, output: &connection.output)
+            http.receive(&stream.input, node: node, output: &stream.output)
             isClosing = isClosing || http.isClosing
         case .link(var link):
-            link.receive(&connection.input, node: node)
+            link.receive(&stream.input, node: node)
             handler = .link(link)
             isClosing = isClosing || link.state == .closing
         }
@@ -153,9 +187,10 @@ final class ServerSession {
     /// Ends the timing of the requests whose replies have just been written.
     ///
     /// - Parameter durableEnd: The offset in the output after which replies wait for an fsync.
-    func recordAnsweredRequests(in metrics: inout OperationMetrics, durableEnd: UInt64 = .max) {
-        let now = SystemClock.instant()
-        let end = durableEnd == .max ? 0 : connection.outputEnd
+    func recordAnsweredRequests(
+        in metrics: inout OperationMetrics, at now: Instant, durableEnd: UInt64 = .max
+    ) {
+        let end = durableEnd == .max ? 0 : stream.outputEnd
         switch handler {
         case .resp(let resp):
             resp.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
@@ -167,7 +202,7 @@ final class ServerSession {
         }
     }
 
-    var frontend: Frontend {
+    package var frontend: Frontend {
         switch handler {
         case .resp: .resp
         case .http: .http
@@ -200,7 +235,7 @@ final class ServerSession {
     /// Processes frames passed on by the fault injector, instead of those in the connection's input
     /// buffer.
     func receive(frames: inout IOBuffer, node: Node) {
-        rpc?.receive(&frames, node: node, output: &connection.output, canDefer: false)
+        rpc?.receive(&frames, node: node, output: &stream.output, canDefer: false)
         isClosing = isClosing || rpc?.state == .closing
     }
 
@@ -209,7 +244,7 @@ final class ServerSession {
         switch handler {
         case .resp(let resp): resp.revalidate(node: node)
         case .rpc(let rpc): rpc.revalidate(node: node)
-        case .http(let http): http.revalidate(node: node, output: &connection.output)
+        case .http(let http): http.revalidate(node: node, output: &stream.output)
         case .link: true
         }
     }
@@ -225,23 +260,23 @@ final class ServerSession {
     }
 
     /// Returns whether an RPC client may read the key without a request.
-    func mayGet(_ key: GrepvineKey) -> Bool { !isClosing && rpc?.mayGet(key) == true }
+    package func mayGet(_ key: GrepvineKey) -> Bool { !isClosing && rpc?.mayGet(key) == true }
 
     /// Tells an RPC client of a changed topology. Returns whether there is new output.
     func announceTopology(of node: Node) -> Bool {
         guard !isClosing, lingerDeadline == nil else { return false }
-        return rpc?.announceTopology(node: node, output: &connection.output) ?? false
+        return rpc?.announceTopology(node: node, output: &stream.output) ?? false
     }
 
     /// Delivers the response to a request that completed asynchronously.
     func deliver(_ response: Response, _ number: UInt64, node: Node) {
         switch handler {
         case .resp(let resp):
-            resp.deliver(response, number, node: node, output: &connection.output)
+            resp.deliver(response, number, node: node, output: &stream.output)
             isClosing = isClosing || resp.isClosing
-        case .rpc(let rpc): rpc.deliver(response, number, node: node, output: &connection.output)
+        case .rpc(let rpc): rpc.deliver(response, number, node: node, output: &stream.output)
         case .http(let http):
-            http.deliver(response, number, node: node, output: &connection.output)
+            http.deliver(response, number, node: node, output: &stream.output)
             isClosing = isClosing || http.isClosing
             isPaused = true
         case .link: break
@@ -254,17 +289,17 @@ final class ServerSession {
         guard let resp else { return }
         for index in run {
             resp.deliver(
-                replies.replies[index], of: replies, node: node, output: &connection.output)
+                replies.replies[index], of: replies, node: node, output: &stream.output)
         }
     }
 
     func deliver(_ message: PublishedMessage, _ payloads: SharedPayloads) {
-        resp?.deliver(message, payloads, output: &connection.output)
+        resp?.deliver(message, payloads, output: &stream.output)
         isClosing = isClosing || resp?.isClosing == true
     }
 
     func deliver(_ message: CacheInvalidation) {
-        resp?.deliver(message, output: &connection.output)
+        resp?.deliver(message, output: &stream.output)
         isClosing = isClosing || resp?.isClosing == true
     }
 
@@ -277,7 +312,7 @@ final class ServerSession {
     /// Lets an RPC or HTTP client have its outstanding replies, because the node is shutting down.
     func drain(node: Node) {
         drainState = .answering
-        http?.drain(node: node, output: &connection.output)
+        http?.drain(node: node, output: &stream.output)
         isClosing = isClosing || hasInterruptedFeed
     }
 
@@ -287,7 +322,7 @@ final class ServerSession {
     /// Answers an HTTP request that arrives too slowly. Returns false for other protocols.
     func timeOutRequest(node: Node) -> Bool {
         guard let http, admissionDeadline == nil else { return false }
-        http.timeOut(node: node, output: &connection.output)
+        http.timeOut(node: node, output: &stream.output)
         isClosing = true
         partialInput = nil
         return true
@@ -295,16 +330,15 @@ final class ServerSession {
 
     /// Releases what the protocol handler holds in the node, because the connection is closed.
     func release(node: Node) {
-        budget.close(&node.context.budget)
         resp?.discardReplies()
         http?.close(node: node)
     }
 
     /// Whether the response to an HTTP request is not complete or not sent. An interrupted stream
     /// of changes does not count, because its reader can resume elsewhere.
-    var hasHTTPRequest: Bool {
+    package var hasHTTPRequest: Bool {
         guard let http, !http.hasInterruptedFeed else { return false }
-        return http.hasRequest || !connection.output.isEmpty
+        return http.hasRequest || !stream.output.isEmpty
     }
 
     /// Since when an HTTP connection has had no request; nil if it has one, or is not HTTP.
@@ -316,12 +350,12 @@ final class ServerSession {
     /// Whether a part of a request has arrived and only the client can make it proceed.
     var awaitsClient: Bool {
         !isPaused && !budget.isWaiting
-            && (http?.awaitsClient ?? (!connection.input.isEmpty && !isWaiting))
+            && (http?.awaitsClient ?? (!stream.input.isEmpty && !isWaiting))
     }
 
     /// Whether the protocol handler can accept more input now.
     var wantsInput: Bool {
-        if isClosing || connection.output.isBacklogged {
+        if isClosing || stream.output.isBacklogged {
             return false
         }
         switch handler {
@@ -336,22 +370,22 @@ final class ServerSession {
     /// blocking command, so that a disconnect is detected.
     var shouldReadSocket: Bool {
         if budget.isWaiting { return false }
-        if lingerDeadline != nil || connection.isNegotiating { return true }
+        if lingerDeadline != nil || transport.isNegotiating { return true }
         if drainState == .answering, resp?.discardsInput == false { return false }
         // An HTTP handler applies back-pressure by leaving the body in the input buffer.
-        if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
+        if http != nil { return !isClosing && stream.input.count < Self.maxInputWhileBlocked }
         if wantsInput { return true }
         // Many Redis libraries send an entire pipeline before they read any reply, and would
         // otherwise deadlock (docs/design/node.md).
-        if resp != nil, !isClosing, connection.output.isBacklogged {
-            return connection.input.count < connection.inputLimit
+        if resp != nil, !isClosing, stream.output.isBacklogged {
+            return stream.input.count < stream.inputLimit
         }
-        return resp?.isInLongCommand == true && connection.input.count < Self.maxInputWhileBlocked
+        return resp?.isInLongCommand == true && stream.input.count < Self.maxInputWhileBlocked
     }
 
     /// Bytes transferred on the connection so far, used to detect a stalled client. Received bytes
     /// count only for Redis clients.
-    var progress: UInt64 { connection.bytesSent &+ (resp == nil ? 0 : connection.bytesReceived) }
+    var progress: UInt64 { stream.bytesSent &+ (resp == nil ? 0 : stream.bytesReceived) }
 
     /// Maximum bytes of further requests to buffer during a streaming response or a blocking
     /// command.
@@ -365,7 +399,7 @@ final class ServerSession {
 
     /// The node ID that the remote peer gave in its handshake; nil for clients and outbound
     /// connections.
-    var peer: NodeID? {
+    package var peer: NodeID? {
         if case .peer(let id)? = rpc?.state { return id }
         return nil
     }
@@ -390,50 +424,62 @@ final class ServerSession {
 
     /// Whether the input is still executed after the connection has failed.
     var outlivesFailure: Bool {
-        resp != nil && !isClosing && connection.tlsFailure == nil && !connection.isNegotiating
+        resp != nil && !isClosing && !transport.hasTLSFailure && !transport.isNegotiating
     }
 
     /// Lets the commands behind a search or a blocking command run after the end of the input.
     /// Returns false if none will.
     func endLongCommand(node: Node) -> Bool {
-        guard let resp, !isClosing, resp.isBlocked || resp.waitsForGrep, !connection.input.isEmpty
+        guard let resp, !isClosing, resp.isBlocked || resp.waitsForGrep, !stream.input.isEmpty
         else { return false }
-        return resp.endLongCommand(node: node, output: &connection.output)
+        return resp.endLongCommand(node: node, output: &stream.output)
     }
 
     /// Frees the buffers of a client, and those that a burst of a peer's traffic has enlarged.
     func shrink() {
-        connection.shrink(keeping: isClient ? 0 : ConnectionBudget.allowance / 2)
+        stream.shrink(keeping: isClient ? 0 : ConnectionBudget.allowance / 2)
         resp?.shrink()
         rpc?.shrink()
     }
 
-    var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
+    package var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
 }
 
 /// The end of a Redis connection in a shutdown (docs/design/node.md).
 extension ServerSession {
     func beginRedisDrain() {
-        let isIdle = hasRepliedToInput && connection.input.isEmpty && connection.output.isEmpty
-        drainState = .reading(idleAt: isIdle ? connection.bytesReceived : nil)
+        let isIdle = hasRepliedToInput && stream.input.isEmpty && stream.output.isEmpty
+        drainState = .reading(idleAt: isIdle ? stream.bytesReceived : nil)
     }
 
     /// Whether the connection can be closed without a reply: it has had no command since the
     /// shutdown began, or has not completed its TLS handshake.
     var hasStayedIdle: Bool {
-        connection.isNegotiating || hasHadNoCommandInDrain && connection.output.isEmpty
+        transport.isNegotiating || hasHadNoCommandInDrain && stream.output.isEmpty
+    }
+
+    /// Makes the pending output the last of a draining Redis connection, if its client can reconnect
+    /// now. Returns whether it did.
+    ///
+    /// A connection stays open after `AUTH`, `PING` and the like, and within `WATCH` or `MULTI`,
+    /// because the library would report an error for the command that follows.
+    @inline(__always) @discardableResult
+    package func closeWithReplyIfDrained() -> Bool {
+        guard drainState != nil, !isClosing, mayCloseWithReply else { return false }
+        isClosing = true
+        return true
     }
 
     /// Whether the output answers all that the client expects on this connection.
-    var mayCloseWithReply: Bool {
+    private var mayCloseWithReply: Bool {
         guard let resp, hasRepliedToInput else { return false }
         guard drainState != .answering else { return true }
-        return !hasHadNoCommandInDrain && resp.isBetweenOperations && connection.input.isEmpty
-            && !connection.mayHaveMoreInput
+        return !hasHadNoCommandInDrain && resp.isBetweenOperations && stream.input.isEmpty
+            && !transport.mayHaveMoreInput
     }
 
     private var hasHadNoCommandInDrain: Bool {
-        drainState == .reading(idleAt: connection.bytesReceived)
+        drainState == .reading(idleAt: stream.bytesReceived)
     }
 
     /// Whether the reply to each complete command that has been parsed is in the output.
@@ -445,9 +491,9 @@ extension ServerSession {
 /// The session's part of the `MemoryBudget`.
 extension ServerSession {
     /// Whether the connection is open and its remote end is not a member.
-    var isClient: Bool { !isPeer && link == nil && connection.descriptor >= 0 }
+    var isClient: Bool { !isPeer && link == nil && isOpen }
 
-    var memory: SessionMemory {
+    package var memory: SessionMemory {
         var memory =
             switch handler {
             case .resp(let resp): resp.memory
@@ -468,8 +514,8 @@ extension ServerSession {
     /// The memory that OpenSSL keeps until the client sends more. A handshake that waits for its
     /// reservation has not begun.
     private var tlsBytes: Int {
-        guard connection.isNegotiating else {
-            return connection.hasPartialRecord ? Connection.readSize : 0
+        guard transport.isNegotiating else {
+            return transport.hasPartialRecord ? Connection.readSize : 0
         }
         return hasHadInput && !budget.isWaiting ? Self.handshakeBytes : 0
     }
@@ -479,10 +525,10 @@ extension ServerSession {
         if stalledOutput != nil || awaitsClient { return true }
         // A client can keep a blocking command, a MULTI block or subscriptions for ever.
         let holdsMuch = memory.requests >= shared.minLargeSize
-        if resp?.isBlocked == true { return holdsMuch }
+        if isBlocked { return holdsMuch }
         guard !isPaused, !budget.isWaiting else { return false }
         if let admissionDeadline { return admissionDeadline - now < Self.lateHandshake }
-        return resp?.isIdle == true && holdsMuch || connection.hasPartialRecord && !isWaiting
+        return resp?.isIdle == true && holdsMuch || transport.hasPartialRecord && !isWaiting
     }
 
     /// Handles `NodeEffect.resume`.
@@ -492,5 +538,5 @@ extension ServerSession {
     }
 
     /// Moves queued messages to the output buffer. Returns whether there were any.
-    func refill(node: Node) -> Bool { resp?.refill(&connection.output, node: node) ?? false }
+    func refill(node: Node) -> Bool { resp?.refill(&stream.output, node: node) ?? false }
 }
