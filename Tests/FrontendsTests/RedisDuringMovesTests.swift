@@ -27,9 +27,9 @@ struct RedisDuringMovesTests {
     @Test("the destination of a move does not redirect to a source that may redirect back")
     func noLoop() throws {
         let cluster = ClusterModeFixture(replicas: 1)
-        #expect(cluster.test.change { $0.context.redirects(Self.partition, $0.replica) })
+        #expect(cluster.test.change { $0.redirects(Self.partition) })
         try beginMove(in: cluster)
-        #expect(cluster.test.change { !$0.context.redirects(Self.partition, $0.replica) })
+        #expect(cluster.test.change { !$0.redirects(Self.partition) })
     }
 
     @Test("the destination of a move is not the master, even if the source is down")
