@@ -100,7 +100,9 @@ package final class SessionTable {
         if session.isPeer { peerCount -= 1 }
         guard session.link == nil else { return }
         commandStats.forget(session.id)
-        session.budget.close(&context.budget)
+        if !context.configuration.plantedBugs.contains(.unreleasedClientMemory) {
+            session.budget.close(&context.budget)
+        }
         session.release(node: node)
         session.recordAnsweredRequests(in: &context.metrics.operations, at: now)
         node.handle(.sessionClosed(session.id), at: context.now)
