@@ -69,23 +69,6 @@ struct HealingTests {
         #expect(all.allSatisfy { network.nodes[$0]?.member(TestNetwork.id($0))?.incarnation == 0 })
     }
 
-    @Test("the cluster uses the highest protocol version that all live members support")
-    func protocols() {
-        var network = TestNetwork(seed: 5)
-        for (index, range) in [(1, 3), (2, 4), (1, 2)].enumerated() {
-            var metadata = TestNetwork.metadata
-            metadata.minProtocolVersion = UInt16(range.0)
-            metadata.maxProtocolVersion = UInt16(range.1)
-            network.start(index, seeds: [0], metadata: metadata)
-        }
-        network.run(for: .seconds(5))
-        #expect((0..<3).allSatisfy { network.nodes[$0]?.commonProtocol == 2 })
-        network.with(2) { $0.leave(now: $1, into: &$2) }
-        network.run(for: .seconds(3))
-        network.crash(2)
-        #expect((0..<2).allSatisfy { network.nodes[$0]?.commonProtocol == 3 })
-    }
-
     @Test("implausible membership updates are dropped and counted, and change no state")
     func implausibleUpdates() {
         var network = TestNetwork(seed: 6)

@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineGossip
 import GrepvineNodeCore
 import GrepvineServices
 import GrepvineStorage
+import GrepvineTransport
 
 /// Builds the text replies of INFO, CLUSTER INFO and CLUSTER NODES.
 enum InfoReport {
@@ -219,7 +219,7 @@ enum InfoReport {
             "node_id": "\(node.id)", "node_name": node.configuration.name,
             "cluster_name": node.configuration.cluster, "epoch": node.topology?.epoch ?? 0,
             "members": node.topology?.members.count ?? 0,
-            "protocol": node.gossip.commonProtocol ?? 0,
+            "protocol": ProtocolVersion.betweenNodes.upperBound,
             "read_consistency": node.configuration.readConsistency.rawValue,
             "write_consistency": node.configuration.writeConsistency.rawValue,
             "recovering_partitions": node.recoveringPartitionCount,

@@ -289,15 +289,6 @@ extension Membership {
     /// is true.
     package var isDrained: Bool { dissemination.isEmpty && broadcasts.isEmpty }
 
-    /// The highest protocol version that all live members support, including this node; nil if
-    /// there is none. Members whose metadata has not arrived yet are ignored.
-    package var commonProtocol: UInt16? {
-        let ranges = table.peers.filter { $0.liveness.isLive && $0.versionedMetadata.version > 0 }
-            .map(\.versionedMetadata.metadata.protocols)
-        guard let highest = ranges.map(\.upperBound).min() else { return nil }
-        return ranges.allSatisfy { $0.contains(highest) } ? highest : nil
-    }
-
     package var queuedUpdates: Int { dissemination.count }
 
     /// Whether no other member is live.
